@@ -1,0 +1,196 @@
+// Package kubetest starts a real kube-apiserver for tests, with its own etcd, RBAC and
+// service account tokens. It has no controllers and no nodes.
+//
+// A server takes seconds to start, so tests should share one and use a [Namespace] each.
+package kubetest
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/tls"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/etcdtest"
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+)
+
+// patience is how long a busy machine may take to start the server or to answer.
+const patience = 3 * time.Minute
+
+// Server is one kube-apiserver. It keeps its port and its data across restarts. The methods
+// that control its process are not safe for concurrent use.
+type Server struct {
+	URL  string
+	Etcd *etcdtest.Member
+
+	t           testing.TB
+	dir         string
+	port        int
+	ca          *redistest.CA
+	certificate tls.Certificate
+	adminToken  string
+	transport   *http.Transport
+
+	cmd    *exec.Cmd
+	exited chan struct{} // closed once the process has been reaped
+}
+
+// Binary returns the server that tests run: the one named by
+// LOCKSIDECAR_TEST_KUBE_APISERVER, else kube-apiserver from PATH.
+func Binary() string {
+	return cmp.Or(os.Getenv("LOCKSIDECAR_TEST_KUBE_APISERVER"), "kube-apiserver")
+}
+
+// Start starts a server and waits until it is ready. It is killed when the test ends.
+func Start(t testing.TB) *Server {
+	t.Helper()
+
+	s := &Server{
+		Etcd:       etcdtest.Start(t, 1)[0],
+		t:          t,
+		dir:        t.TempDir(),
+		port:       redistest.FreePort(),
+		ca:         redistest.NewCA(t),
+		adminToken: rand.Text(),
+	}
+	s.URL = "https://" + s.addr()
+	s.transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.ca.Pool()}, ForceAttemptHTTP2: true}
+	t.Cleanup(s.transport.CloseIdleConnections)
+	t.Cleanup(s.Kill)
+
+	s.writeCredentials()
+	s.spawn()
+	s.AwaitReady()
+	return s
+}
+
+func (s *Server) writeCredentials() {
+	s.t.Helper()
+
+	cert, key := s.ca.Issue(s.t)
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.certificate = pair
+
+	writeFile(s.t, s.path("tls.crt"), string(cert))
+	writeFile(s.t, s.path("tls.key"), string(key))
+	writeFile(s.t, s.path("tokens.csv"), s.adminToken+",admin,admin,system:masters\n")
+}
+
+func (s *Server) addr() string { return fmt.Sprintf("127.0.0.1:%d", s.port) }
+
+func (s *Server) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *Server) flags() []string {
+	return []string{
+		"--etcd-servers=http://" + s.Etcd.Addr(),
+		"--bind-address=127.0.0.1",
+		"--advertise-address=127.0.0.1",
+		"--endpoint-reconciler-type=none", // the others reject a loopback address
+		fmt.Sprint("--secure-port=", s.port),
+		"--service-cluster-ip-range=10.0.0.0/24",
+		"--tls-cert-file=" + s.path("tls.crt"),
+		"--tls-private-key-file=" + s.path("tls.key"),
+		"--token-auth-file=" + s.path("tokens.csv"),
+		"--authorization-mode=RBAC",
+		"--service-account-issuer=" + s.URL,
+		"--service-account-key-file=" + s.path("tls.crt"),
+		"--service-account-signing-key-file=" + s.path("tls.key"),
+	}
+}
+
+func (s *Server) spawn() {
+	s.t.Helper()
+	log, err := os.Create(s.path("log"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer log.Close()
+
+	cmd := exec.Command(Binary(), s.flags()...)
+	cmd.Stdout = log
+	cmd.Stderr = log
+	redistest.DieWithParent(cmd)
+	if err := cmd.Start(); err != nil {
+		s.t.Fatalf("cannot start kube-apiserver: %v; run the tests with `make test-kubernetes`", err)
+	}
+
+	exited := make(chan struct{})
+	s.cmd = cmd
+	s.exited = exited
+	go func() {
+		_ = cmd.Wait() // the server is killed, so the exit status means nothing
+		close(exited)
+	}()
+}
+
+// AwaitReady waits until the server reports that it is ready.
+func (s *Server) AwaitReady() {
+	s.t.Helper()
+	timeout := time.After(patience)
+	for {
+		err := s.Do(http.MethodGet, "/readyz", nil, nil)
+		if err == nil {
+			return
+		}
+
+		select {
+		case <-time.After(100 * time.Millisecond):
+			continue
+		case <-s.exited:
+		case <-timeout:
+		}
+		log, _ := os.ReadFile(s.path("log"))
+		s.t.Fatalf("kube-apiserver is not ready: %v; end of its log:\n%s", err, log[max(0, len(log)-2000):])
+	}
+}
+
+// Kill sends SIGKILL and waits for the process to exit. It is idempotent.
+func (s *Server) Kill() {
+	if s.cmd == nil {
+		return
+	}
+	_ = s.cmd.Process.Kill() // fails only if it has already exited
+	<-s.exited
+	s.cmd = nil
+}
+
+// Restart kills the process if it runs and starts another one. It does not wait for it.
+func (s *Server) Restart() {
+	s.t.Helper()
+	s.Kill()
+	s.spawn()
+}
+
+// Stop pauses the process with SIGSTOP. Its connections stay open.
+func (s *Server) Stop() { s.signal(syscall.SIGSTOP) }
+
+// Cont resumes a paused process.
+func (s *Server) Cont() { s.signal(syscall.SIGCONT) }
+
+func (s *Server) signal(sig syscall.Signal) {
+	s.t.Helper()
+	if err := s.cmd.Process.Signal(sig); err != nil {
+		s.t.Fatalf("%v: %v", sig, err)
+	}
+}
+
+// writeFile replaces a file in one step, as the kubelet does.
+func writeFile(t testing.TB, path, content string) {
+	t.Helper()
+	if err := os.WriteFile(path+".new", []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(path+".new", path); err != nil {
+		t.Fatal(err)
+	}
+}
