@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/locker"
@@ -102,8 +103,12 @@ func (s *lockStream) writeHeader(grant locker.Status, status int) {
 
 	header := s.w.Header()
 	header.Set("Content-Type", typeEvents)
-	header.Set("Connection", "close")     // do not serve pipelined requests
 	header.Set("X-Accel-Buffering", "no") // disable buffering in nginx
+
+	// Simple clients read a stream until the connection closes, so reuse needs a request.
+	if !strings.EqualFold(s.r.Header.Get("Connection"), "keep-alive") {
+		header.Set("Connection", "close")
+	}
 	setFencingToken(s.w, grant.Fence)
 	s.w.WriteHeader(status)
 }

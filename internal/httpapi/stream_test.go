@@ -159,3 +159,38 @@ func TestKeepAliveIntervalIsIndependentOfEvents(t *testing.T) {
 		}
 	})
 }
+
+func TestConnectionIsReusedAfterStreamOnRequest(t *testing.T) {
+	s := startServer(t, "tcp")
+	c := s.dial()
+	for range 2 {
+		c.send("POST /locks/k?bind=connection\nConnection: keep-alive")
+		response := c.readHeader(201)
+		if response.Close {
+			t.Fatal("response.Close = true, want false")
+		}
+
+		events := eventReader{client: c, lines: bufio.NewScanner(response.Body)}
+		events.want("held")
+		s.mustRelease("k")
+		events.want("released")
+		events.want("EOF")
+	}
+}
+
+func TestReusableConnectionStillEndsItsLock(t *testing.T) {
+	for method, disconnect := range disconnectMethods {
+		t.Run(method, func(t *testing.T) {
+			s := startServer(t, "tcp")
+			c := s.dial("POST /locks/k?bind=connection\nConnection: keep-alive", "POST /locks/other")
+			events := eventReader{client: c, lines: bufio.NewScanner(c.readHeader(201).Body)}
+			events.want("held")
+
+			disconnect(c)
+			s.wantDisconnect(locker.Closed)
+			eventually(t, "the connection is closed", func() bool { return s.server.Connections() == 0 })
+			s.wantHolds("k", false)
+			s.wantHolds("other", false)
+		})
+	}
+}
