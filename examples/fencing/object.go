@@ -1,110 +1,98 @@
 package fencing
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"strings"
-	"sync"
 )
 
-// ObjectStore simulates an object store with conditional writes: If-Match replaces
-// a known version, and If-None-Match: * creates a new object.
-type ObjectStore struct {
-	mu       sync.Mutex
-	objects  map[string]object
-	versions int
+// Object is a version of an object in a store with conditional writes. The token
+// is part of the content, because an ETag can be a hash of the content alone.
+type Object struct {
+	Data  string `json:"data"`
+	Fence int64  `json:"fence"`
+	ETag  string `json:"-"` // empty if the object does not exist
 }
 
-type object struct {
-	etag string
-	data string
-}
-
-// ServeHTTP handles GET and PUT. A failed precondition returns 412.
-func (s *ObjectStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		return // the client disconnected
-	}
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	current, exists := s.objects[r.URL.Path]
-	switch r.Method {
-	case http.MethodGet:
-		if !exists {
-			w.WriteHeader(http.StatusNotFound)
-			return
+// ReadObject reads an object and writes it back with the caller's token. That
+// changes the ETag, so an earlier holder's write fails. ReadObject returns
+// ErrStale if a later holder has read the object.
+func ReadObject(ctx context.Context, url string, fence int64) (Object, error) {
+	for {
+		current, err := getObject(ctx, url)
+		if err != nil {
+			return Object{}, err
 		}
-		w.Header().Set("ETag", current.etag)
-		_, _ = io.WriteString(w, current.data)
-	case http.MethodPut:
-		match := r.Header.Get("If-Match")
-		if match != "" && (!exists || match != current.etag) || exists && r.Header.Get("If-None-Match") == "*" {
-			w.WriteHeader(http.StatusPreconditionFailed)
-			return
+		if current.Fence > fence {
+			return Object{}, ErrStale
 		}
 
-		if s.objects == nil {
-			s.objects = make(map[string]object)
+		current.Fence = fence
+		stamped, err := WriteObject(ctx, url, current, current.Data)
+		if !errors.Is(err, ErrStale) {
+			return stamped, err
 		}
-		s.versions++
-		s.objects[r.URL.Path] = object{etag: fmt.Sprintf(`"%d"`, s.versions), data: string(body)}
-		w.WriteHeader(http.StatusOK)
-	default:
-		w.WriteHeader(http.StatusMethodNotAllowed)
+		// Another holder wrote first. Its token decides who may continue.
 	}
 }
 
-// ReadObject returns an object and its ETag, which is empty if there is none.
-func ReadObject(ctx context.Context, url string) (data, etag string, err error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+// WriteObject replaces the caller's previous version. It returns ErrStale if
+// another holder has replaced that version.
+func WriteObject(ctx context.Context, url string, previous Object, data string) (Object, error) {
+	next := Object{Data: data, Fence: previous.Fence}
+	body, err := json.Marshal(next)
 	if err != nil {
-		return "", "", err
+		return Object{}, err
+	}
+
+	r, err := http.NewRequestWithContext(ctx, http.MethodPut, url, bytes.NewReader(body))
+	if err != nil {
+		return Object{}, err
+	}
+	if previous.ETag == "" {
+		r.Header.Set("If-None-Match", "*")
+	} else {
+		r.Header.Set("If-Match", previous.ETag)
 	}
 
 	response, err := http.DefaultClient.Do(r)
 	if err != nil {
-		return "", "", err
+		return Object{}, err
+	}
+	defer response.Body.Close()
+
+	switch response.StatusCode {
+	case http.StatusOK:
+		next.ETag = response.Header.Get("ETag")
+		return next, nil
+	case http.StatusPreconditionFailed:
+		return Object{}, ErrStale
+	}
+	return Object{}, fmt.Errorf("write: %s", response.Status)
+}
+
+func getObject(ctx context.Context, url string) (Object, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return Object{}, err
+	}
+
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return Object{}, err
 	}
 	defer response.Body.Close()
 
 	switch response.StatusCode {
 	case http.StatusNotFound:
-		return "", "", nil
+		return Object{}, nil
 	case http.StatusOK:
-		all, err := io.ReadAll(response.Body)
-		return string(all), response.Header.Get("ETag"), err
+		object := Object{ETag: response.Header.Get("ETag")}
+		err := json.NewDecoder(response.Body).Decode(&object)
+		return object, err
 	}
-	return "", "", fmt.Errorf("read: %s", response.Status)
-}
-
-// WriteObject replaces the version with the given ETag, or creates the object if
-// etag is empty. It returns ErrStale if another client has written in between.
-func WriteObject(ctx context.Context, url, data, etag string) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPut, url, strings.NewReader(data))
-	if err != nil {
-		return err
-	}
-	if etag == "" {
-		r.Header.Set("If-None-Match", "*")
-	} else {
-		r.Header.Set("If-Match", etag)
-	}
-
-	response, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-
-	switch response.StatusCode {
-	case http.StatusOK:
-		return nil
-	case http.StatusPreconditionFailed:
-		return ErrStale
-	}
-	return fmt.Errorf("write: %s", response.Status)
+	return Object{}, fmt.Errorf("read: %s", response.Status)
 }
