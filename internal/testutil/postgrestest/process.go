@@ -1,0 +1,140 @@
+package postgrestest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+)
+
+// nobody is the user and group of the servers when the tests run as root, which PostgreSQL
+// and PgBouncer refuse.
+const nobody = 65534
+
+// process is a server with a directory of its own.
+type process struct {
+	t   testing.TB
+	dir string
+
+	cmd    *exec.Cmd     // nil unless the server runs
+	exited chan struct{} // closed once cmd has been reaped
+}
+
+// newProcess creates the directory. It is not below t.TempDir, which only its owner may enter.
+func newProcess(t testing.TB) process {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "postgrestest")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+
+	p := process{t: t, dir: dir}
+	p.own(dir)
+	return p
+}
+
+// own gives a file to the user of the servers.
+func (p *process) own(path string) {
+	p.t.Helper()
+	if os.Geteuid() != 0 {
+		return
+	}
+	if err := os.Chown(path, nobody, nobody); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// writeFile writes a private file into the directory, and returns its path.
+func (p *process) writeFile(name string, content []byte) string {
+	p.t.Helper()
+	path := filepath.Join(p.dir, name)
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+	p.own(path)
+	return path
+}
+
+// command prepares a program that sees none of the test's PG* variables.
+func (p *process) command(program string, args ...string) *exec.Cmd {
+	cmd := exec.Command(program, args...)
+	cmd.Dir = p.dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}
+
+	cmd.SysProcAttr = new(syscall.SysProcAttr)
+	redistest.DieWithParent(cmd)
+	if os.Geteuid() == 0 {
+		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
+	}
+	return cmd
+}
+
+// run runs a program to its end.
+func (p *process) run(program string, args ...string) {
+	p.t.Helper()
+	if out, err := p.command(program, args...).CombinedOutput(); err != nil {
+		p.t.Fatalf("%s: %v\n%s", program, err, out)
+	}
+}
+
+// spawn starts the server.
+func (p *process) spawn(program string, args ...string) {
+	p.t.Helper()
+	log, err := os.OpenFile(filepath.Join(p.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer log.Close()
+
+	cmd := p.command(program, args...)
+	cmd.Stdout = log
+	cmd.Stderr = log
+	if err := cmd.Start(); err != nil {
+		p.t.Fatalf("cannot start %s: %v; run `make postgres-servers`", program, err)
+	}
+
+	exited := make(chan struct{})
+	p.cmd = cmd
+	p.exited = exited
+	go func() {
+		_ = cmd.Wait() // servers are killed, so the exit status means nothing
+		close(exited)
+	}()
+}
+
+// signal sends a signal to the server's main process, unless it has exited.
+func (p *process) signal(sig syscall.Signal) { _ = p.cmd.Process.Signal(sig) }
+
+// reap waits until the server has exited.
+func (p *process) reap() {
+	<-p.exited
+	p.cmd = nil
+}
+
+// Log returns what the server has logged.
+func (p *process) Log() string {
+	log, _ := os.ReadFile(filepath.Join(p.dir, "log")) // empty before the first start
+	return string(log)
+}
+
+// await repeats try until it succeeds. It fails the test after a minute, or if the server exits.
+func (p *process) await(condition string, try func() error) {
+	p.t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for err := try(); err != nil; err = try() {
+		select {
+		case <-p.exited:
+			deadline = time.Time{}
+		case <-time.After(20 * time.Millisecond):
+		}
+		if time.Now().After(deadline) {
+			log := p.Log()
+			p.t.Fatalf("waiting until %s: %v; end of the server's log:\n%s", condition, err, log[max(0, len(log)-2000):])
+		}
+	}
+}
