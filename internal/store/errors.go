@@ -38,6 +38,14 @@ type PublicError interface {
 	PublicMessage() string
 }
 
+// Public is a [PublicError] that consists only of its message.
+type Public string
+
+func (e Public) Error() string { return string(e) }
+
+// PublicMessage implements [PublicError].
+func (e Public) PublicMessage() string { return string(e) }
+
 // Reason classifies an Error. It is a metric label.
 type Reason string
 
@@ -51,13 +59,14 @@ const (
 	ReasonRecovering    Reason = "recovering"     // may have lost data recently
 	ReasonNoQuorum      Reason = "no_quorum"      // no majority of servers agreed
 	ReasonNotReplicated Reason = "not_replicated" // too few replicas acknowledged the write
+	ReasonLimit         Reason = "limit"          // past a documented limit of the store
 	ReasonFailed        Reason = "error"          // anything else
 )
 
 // Reasons lists every Reason.
 var Reasons = []Reason{
 	ReasonUnavailable, ReasonTimeout, ReasonBroken, ReasonBusy, ReasonWriteRefused,
-	ReasonAuthFailed, ReasonRecovering, ReasonNoQuorum, ReasonNotReplicated, ReasonFailed,
+	ReasonAuthFailed, ReasonRecovering, ReasonNoQuorum, ReasonNotReplicated, ReasonLimit, ReasonFailed,
 }
 
 // IsCertain reports whether err proves that the request had no effect and cannot

@@ -165,6 +165,10 @@ type LockInfo struct {
 	// Both are 0 unless the lock is held as a semaphore or shared lock.
 	Limit       Limit // the lowest among the holders
 	HolderCount int
+
+	// Guarded means that a grant has ended, but still counts as a holder because an open
+	// transaction guards it. Only Acquire reports it. Holder then describes that grant.
+	Guarded bool
 }
 
 // LockState says whether a lock is available.

@@ -57,12 +57,14 @@ const (
 	CheckPermissions  = "permissions"
 	CheckRestartGuard = "restart_guard" // only other sidecars have set the guard
 	CheckSameServer   = "same_server"   // two Redlock addresses lead to one server
+
+	CheckNotifications = "notifications" // they do not arrive, so waiters poll
 )
 
 // CheckNames lists the checks that apply to a single server.
 var CheckNames = []string{
 	CheckEviction, CheckPersistence, CheckReplicas, CheckMinReplicas,
-	CheckVersion, CheckRole, CheckClockStep, CheckPermissions, CheckRestartGuard,
+	CheckVersion, CheckRole, CheckClockStep, CheckPermissions, CheckRestartGuard, CheckNotifications,
 }
 
 // Quorum is implemented by a store that consists of independent nodes.

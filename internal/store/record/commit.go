@@ -1,0 +1,328 @@
+package record
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/clock"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+var (
+	errNeedsLoad    = errors.New("the cached record cannot answer the request")
+	errNoClock      = &store.Error{Reason: store.ReasonBroken, Err: errors.New("the response did not include the store's time")}
+	errClockStepped = &store.Error{Reason: store.ReasonBroken, Err: errors.New("the store's clock stepped during a write")}
+)
+
+// attempt applies a batch to one version of a record, and writes the result.
+type attempt struct {
+	*Store
+	k     *keyState
+	batch batch
+
+	// From the previous attempt, if that must be repeated.
+	mustLoad bool
+	guarded  []store.Fence
+
+	started    clock.Instant
+	base       Snapshot
+	loaded     bool // base was read by this attempt, not taken from the cache
+	clockSteps int  // storeClock.steps when the batch was applied
+}
+
+// run commits a key's requests until none is left.
+func (s *Store) run(k *keyState) {
+	a := &attempt{Store: s, k: k}
+	for {
+		pause, ok := a.takeBatch()
+		switch {
+		case !ok:
+			return
+		case pause > 0:
+			select {
+			case <-time.After(pause):
+			case <-k.wake:
+			}
+		default:
+			a = a.conclude(a.commit())
+		}
+	}
+}
+
+// takeBatch takes all requests, or returns a pause if all of them are backing off. ok is false
+// if there is none.
+func (a *attempt) takeBatch() (pause time.Duration, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	k := a.k
+	a.started = a.cfg.Now()
+	throttled := a.admission.throttled(a.started)
+	k.requests = slices.DeleteFunc(k.requests, func(r *request) bool {
+		refused := throttled != nil && !r.essential
+		if refused {
+			r.finish(throttled)
+		}
+		return refused || r.abandoned()
+	})
+	if len(k.requests) == 0 {
+		k.running = false
+		return 0, false
+	}
+
+	due := clock.Never
+	for _, r := range k.requests {
+		due = min(due, r.notBefore)
+	}
+	if due > a.started {
+		return min(due.Sub(a.started), maxBackoff), true
+	}
+
+	a.batch = k.requests
+	k.requests = nil
+	return 0, true
+}
+
+func (a *attempt) commit() error {
+	ctx, cancel := a.batch.context()
+	defer cancel()
+
+	// Start from the cached record if possible. The swap fails if that is out of date.
+	if !a.useCache() {
+		if err := a.load(ctx); err != nil {
+			return err
+		}
+	}
+	st := a.apply()
+
+	// New waiters join a contended queue without a swap.
+	if appended, err := a.appendArrivals(st); err != nil {
+		return err
+	} else if appended {
+		st = a.apply()
+	}
+
+	if writes, err := a.beginWrite(st); !writes {
+		return err
+	}
+	return a.write(ctx, st)
+}
+
+// useCache takes the cached record as the base, unless it or the clock's reading is too old.
+func (a *attempt) useCache() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	a.base = a.k.cached
+	reading, _ := a.clock.read()
+	knowsTime := reading.known() && a.started.Sub(reading.at) <= a.batch.maxClockAge()
+	return knowsTime && !a.mustLoad && !a.k.unsettled && a.base.Version >= a.k.newest
+}
+
+func (a *attempt) load(ctx context.Context) error {
+	got, err := a.call(a.k, func() (Snapshot, error) { return a.cfg.Backend.Load(ctx, a.k.key) })
+	if err != nil {
+		return err
+	}
+	if reading, _ := a.clock.read(); !reading.known() {
+		return errNoClock
+	}
+	a.base = got
+	a.loaded = true
+	return nil
+}
+
+// apply runs the rules.
+func (a *attempt) apply() *step {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	now := a.cfg.Now()
+	reading, steps := a.clock.read()
+	a.clockSteps = steps
+	st := &step{
+		Record:  a.base.clone(),
+		time:    a.presentAt(now, reading),
+		process: a.process,
+		local:   a.k.waiters,
+		limits:  a.cfg.Limits,
+		guards:  a.cfg.Guards,
+		guarded: a.guarded,
+	}
+	st.time.ages = a.k.ages(now)
+
+	st.expire()
+	a.batch = slices.DeleteFunc(a.batch, (*request).abandoned)
+	for _, r := range a.batch {
+		r.apply(st)
+	}
+	st.finish()
+	return st
+}
+
+// beginWrite decides whether the step must be written. If not, the batch is answered unless
+// there is an error.
+func (a *attempt) beginWrite(st *step) (writes bool, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	// A request that was abandoned since the step may have been reported as having no effect.
+	if a.batch.any((*request).abandoned) {
+		return false, errNeedsLoad
+	}
+
+	settles := a.batch.any(func(r *request) bool { return r.settles && (a.k.unsettled || r.adopted) })
+	changes := !st.sameState(&a.base.Record) && !a.batch.all(func(r *request) bool { return r.readOnly })
+	switch {
+	case !settles && !changes && (a.loaded || a.batch.all(a.acceptsCacheLocked)):
+		return false, nil
+	case !settles && !changes, !a.loaded && a.expectsConflictLocked():
+		return false, errNeedsLoad
+	}
+
+	for _, r := range a.batch {
+		r.sent = true
+	}
+	return true, nil
+}
+
+func (a *attempt) acceptsCacheLocked(r *request) bool {
+	switch r.cache {
+	case cacheIfNotified:
+		return a.k.isCurrent(a.following, a.started)
+	case cacheIfWatched:
+		return a.k.watches > 0 && a.k.isCurrent(a.k.watchedSince, a.started)
+	default:
+		return false
+	}
+}
+
+// expectsConflictLocked reports whether other processes write the record unnoticed by this one.
+func (a *attempt) expectsConflictLocked() bool {
+	notified := slices.Contains(a.base.Notify, a.process) && a.k.isCurrent(a.following, a.started)
+	return len(a.base.Queue) > 0 && !notified
+}
+
+func (a *attempt) write(ctx context.Context, st *step) error {
+	// A record that nobody could read again must not be written.
+	err := st.Validate()
+	if err == nil {
+		_, err = a.call(a.k, func() (Snapshot, error) { return a.cfg.Backend.Swap(ctx, st.write(a.base, &a.cfg)) })
+	}
+	a.endWrite(st, err)
+	if err != nil {
+		return err
+	}
+
+	a.cleaner.startOnce(a.cleanUpAndLog)
+	if _, steps := a.clock.read(); steps != a.clockSteps && st.time.hasOneClock() {
+		return errClockStepped // the deadlines that were written may have passed already
+	}
+	return nil
+}
+
+// endWrite notes what the outcome of a write reveals about the record.
+func (a *attempt) endWrite(st *step, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	k := a.k
+	guard, isGuarded := errors.AsType[*GuardedError](err)
+	switch {
+	case err == nil:
+		k.unsettled = false
+		return
+	case errors.Is(err, ErrConflict):
+		k.newest = max(k.newest, a.base.Version+1)
+	case isGuarded:
+		a.guarded = append(a.guarded, guardedAmong(st.unguarded, guard)...)
+	case !store.IsCertain(err):
+		k.unsettled = true
+		return
+	}
+
+	for _, r := range a.batch {
+		r.sent = false
+	}
+}
+
+// guardedAmong returns the fences that the error names, or all of them if it names none.
+func guardedAmong(fences []store.Fence, err *GuardedError) []store.Fence {
+	named := slices.DeleteFunc(slices.Clone(fences), func(f store.Fence) bool { return !slices.Contains(err.Fences, f) })
+	if len(named) == 0 {
+		return fences
+	}
+	return named
+}
+
+// conclude answers the batch or queues it again, and returns the next attempt.
+func (a *attempt) conclude(err error) *attempt {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	next := &attempt{Store: a.Store, k: a.k}
+	_, isGuarded := errors.AsType[*GuardedError](err)
+	switch {
+	case errors.Is(err, ErrConflict):
+		a.backOffLocked()
+	case errors.Is(err, errNeedsLoad), isGuarded:
+	default:
+		for _, r := range a.batch {
+			r.finish(err)
+		}
+		return next
+	}
+
+	next.mustLoad = true
+	next.guarded = a.guarded
+	a.k.requests = append(a.batch, a.k.requests...)
+	return next
+}
+
+// backOffLocked lets the urgent requests of other processes win the next race.
+func (a *attempt) backOffLocked() {
+	now := a.cfg.Now()
+	for _, r := range a.batch {
+		r.conflicts++
+		if !r.urgent && r.conflicts > 1 {
+			r.delay(now, max(now.Sub(a.started), time.Millisecond), maxBackoff)
+		}
+	}
+}
+
+// call sends a request to the backend, and caches the record that it returns.
+func (s *Store) call(k *keyState, send func() (Snapshot, error)) (Snapshot, error) {
+	s.mu.Lock()
+	events := k.events
+	s.mu.Unlock()
+
+	sent := s.cfg.Now()
+	got, err := send()
+	if err == nil {
+		s.readClock(got.Clock, sent)
+		err = got.Validate()
+	}
+	if err != nil {
+		s.noteFailure(err)
+		return got, err
+	}
+
+	s.announce(k.key, s.cacheResponse(k, got, sent, events))
+	return got, nil
+}
+
+// cacheResponse caches a record, unless a notification has overtaken it. events is k.events from
+// before the request. It returns the waiters that must now poll.
+func (s *Store) cacheResponse(k *keyState, got Snapshot, sent clock.Instant, events int) []store.Token {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if k.events == events {
+		k.newest = got.Version // lower than before if the record was deleted or restored
+	} else if got.Version <= k.cached.Version {
+		return nil
+	}
+	return k.cache(got, sent, s.cfg.Now(), s.process)
+}

@@ -1,0 +1,107 @@
+package record
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// watchTimeout is how long a key counts as watched after a process has said so.
+const watchTimeout = time.Minute
+
+// step applies requests to a record: first expire, then the requests, then finish. Its methods
+// perform no I/O and read no clock.
+type step struct {
+	*Record
+	time    present
+	process string
+	local   map[string]store.ClaimSpec // this process's waiters, by token
+	limits  Limits
+
+	guards  bool          // Config.Guards
+	guarded []store.Fence // the former holders that are known to be guarded
+
+	unguarded    []store.Fence // the former holders that the write assumes not to be
+	minHoldBegan bool
+}
+
+// expire removes what has run out.
+func (s *step) expire() {
+	s.removeHolders(func(h Holder) bool {
+		expired := h.Until.For != Forever && s.time.left(h.Until) == 0
+		if _, waits := s.Alive[h.Process]; expired && h.Offer && waits {
+			s.Alive[h.Process] = Deadline{End: s.time.now()} // skipped until it polls again
+		}
+		return expired
+	})
+	s.Queue = slices.DeleteFunc(s.Queue, func(w Waiter) bool {
+		return s.time.now() > s.Alive[w.Process].End+deadWaiterRetention.Microseconds()
+	})
+}
+
+// finish prepares the record for a write.
+func (s *step) finish() {
+	waiting := make(map[string]bool)
+	for _, w := range s.Queue {
+		waiting[w.Process] = true
+	}
+	maps.DeleteFunc(s.Alive, func(process string, _ Deadline) bool { return !waiting[process] })
+
+	s.Notify = s.processesToNotify()
+	s.Seq++
+	s.Written = s.time.now()
+	s.Writer = s.process
+}
+
+// processesToNotify returns only the processes that act next, so that a write has few readers.
+func (s *step) processesToNotify() []string {
+	var processes []string
+	for _, w := range s.Queue {
+		// A minimum hold can be the record of a finished run, which ends every wait.
+		if s.isAlive(w) && (len(processes) == 0 || s.minHoldBegan) {
+			processes = append(processes, w.Process)
+		}
+	}
+	for _, h := range s.Holders {
+		handsOver := h.Limit == store.Exclusive && len(s.Queue) > 0
+		if h.Ended == "" && h.Process != "" && (h.Offer || handsOver) {
+			processes = append(processes, h.Process)
+		}
+	}
+
+	slices.Sort(processes)
+	return slices.Compact(processes)
+}
+
+// markWatched asks other processes to notify the key's watchers.
+func (s *step) markWatched() {
+	if s.time.left(s.Watched) < watchTimeout/2 {
+		s.Watched = s.time.timeout(watchTimeout)
+	}
+}
+
+// write describes the finished step for a backend.
+func (s *step) write(old Snapshot, c *Config) Write {
+	w := Write{Old: old, New: s.Record, KeepUntil: s.keepUntil(c.Retention)}
+	for _, h := range s.Holders {
+		w.Occupied = max(w.Occupied, s.time.left(h.Until))
+	}
+
+	if c.SendsNotifications {
+		w.NotifyProcesses = slices.DeleteFunc(slices.Clone(s.Notify), func(p string) bool { return p == s.process })
+		w.NotifyWatchers = s.time.left(old.Watched) > 0 && !slices.EqualFunc(old.Holders, s.Holders, lookAlike)
+	}
+	if s.guards {
+		w.Grants = s.guardables()
+		w.Unguarded = s.unguarded
+	}
+	return w
+}
+
+// lookAlike reports whether a watcher can tell two holders apart only by their deadlines.
+func lookAlike(a, b Holder) bool {
+	a.Until = b.Until
+	return a == b
+}

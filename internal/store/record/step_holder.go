@@ -1,0 +1,168 @@
+package record
+
+import (
+	"slices"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// acquired is the result of step.acquire.
+type acquired struct {
+	store.AcquireResult
+	ticket int64 // positive if the claim is in the queue
+}
+
+// acquire grants the lock to a claim, or puts it in the queue. ticket is 0 unless the claim
+// has been in the queue before.
+func (s *step) acquire(spec store.ClaimSpec, ticket int64, minFence store.Fence) (acquired, error) {
+	token := spec.Token.Reveal()
+	if s.hasNoTTL() {
+		return acquired{}, store.ErrKeyConflict
+	}
+	if s.hasEnded(token) {
+		return s.refusal(token), nil
+	}
+
+	if s.find(token) == nil {
+		if err := s.admit(spec, ticket); err != nil {
+			return acquired{}, err
+		}
+	}
+
+	h := s.find(token)
+	if h == nil {
+		return s.refusal(token), nil
+	}
+	s.accept(h, spec, minFence)
+	return acquired{AcquireResult: store.AcquireResult{Fence: h.Fence}}, nil
+}
+
+// admit serves the queue, and adds the claim to it or to the holders.
+func (s *step) admit(spec store.ClaimSpec, ticket int64) error {
+	me := Waiter{Token: spec.Token.Reveal(), Process: s.process, Ticket: ticket, Limit: spec.Limit}
+	queued := s.position(me.Token) >= 0
+	if !queued && ticket == 0 {
+		if err := s.checkLimits(spec); err != nil {
+			return err
+		}
+	}
+	if !queued && spec.Waits {
+		s.enqueue(me)
+	}
+
+	s.heartbeat()
+	s.serveQueue()
+	if !spec.Waits && len(s.Queue) == 0 && s.admits(spec.Limit) {
+		s.offer(me)
+	}
+	return nil
+}
+
+func (s *step) refusal(token string) acquired {
+	result := acquired{AcquireResult: store.AcquireResult{LockInfo: s.info()}}
+	if i := s.position(token); i >= 0 {
+		result.Ahead = i
+		result.ticket = s.Queue[i].Ticket
+	}
+	return result
+}
+
+// accept turns an offer into a grant, or extends a grant.
+func (s *step) accept(h *Holder, spec store.ClaimSpec, minFence store.Fence) {
+	if h.Fence == 0 {
+		s.Fence = max(s.Fence+1, store.Fence(s.time.now()), minFence)
+		h.Fence = s.Fence
+		h.Process = s.process
+		h.Since = s.time.now()
+		h.Note = spec.Note
+	}
+	s.extend(h, spec.TTL)
+}
+
+// extend restarts a grant's period. It never shortens an earlier promise.
+func (s *step) extend(h *Holder, ttl time.Duration) {
+	if !h.Offer {
+		ttl = max(ttl, s.time.left(h.Until))
+	}
+	h.Until = s.time.lease(ttl)
+	h.Offer = false
+	h.Foreign = false
+}
+
+func (s *step) renew(token string, r store.Renewal) error {
+	h := s.find(token)
+	if h == nil || h.Offer || s.hasNoTTL() {
+		return s.lossError()
+	}
+
+	h.Note = r.Note
+	if r.TTL > 0 {
+		s.extend(h, r.TTL)
+	}
+	return nil
+}
+
+// release removes a claim, and passes the lock on. The result is valid with an error too.
+func (s *step) release(token string, minHold time.Duration, minFence store.Fence) (store.ReleaseResult, error) {
+	s.Queue = slices.DeleteFunc(s.Queue, func(w Waiter) bool { return w.Token == token })
+	err := s.endGrant(token, minHold)
+
+	// A departing waiter, too, may have blocked the waiters behind it.
+	for _, next := range s.serveQueue() {
+		if spec, isLocal := s.local[next.Token]; isLocal {
+			h := s.find(next.Token)
+			s.accept(h, spec, minFence)
+			return store.ReleaseResult{Next: spec.Token, Fence: h.Fence}, err
+		}
+	}
+	return store.ReleaseResult{}, err
+}
+
+func (s *step) endGrant(token string, minHold time.Duration) error {
+	h := s.find(token)
+	switch {
+	case h == nil && s.Released == token:
+		return nil // a retry after a lost response
+	case h == nil:
+		return s.lossError()
+	case minHold > 0:
+		h.Ended = store.LockMinHold
+		h.Until = s.time.minHold(minHold)
+		h.Offer = false
+		h.Foreign = false
+		s.minHoldBegan = true
+	default:
+		ended := *h
+		s.removeHolders(func(other Holder) bool { return other == ended })
+	}
+
+	s.Released = token
+	return nil
+}
+
+// revoke breaks a grant, and returns how long it still occupies the lock.
+func (s *step) revoke(seen store.Token) (time.Duration, error) {
+	if s.hasNoTTL() {
+		return 0, store.ErrKeyConflict
+	}
+
+	for i := range s.Holders {
+		h := &s.Holders[i]
+		matches := h.Token == seen.Reveal() || h.releaseToken() == seen.Reveal()
+		if matches && h.Ended != store.LockMinHold {
+			h.Ended = store.LockBroken
+			h.Offer = false
+			h.Foreign = false
+			return s.time.left(h.Until), nil
+		}
+	}
+	return 0, s.lossError()
+}
+
+func (s *step) lossError() error {
+	if len(s.Holders) == 0 {
+		return store.ErrGone
+	}
+	return store.ErrTaken
+}
