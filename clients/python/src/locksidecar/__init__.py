@@ -1,0 +1,26 @@
+"""Distributed locks from a locksidecar, for threads and asyncio.
+
+    locks = locksidecar.Client()
+    with locks.lock("orders/42", wait=30) as lock:
+        save(order, fence=lock.fencing_token)
+"""
+
+from ._client import Client
+from ._errors import Error, InvalidRequest, LockHeld, LockLost, Unavailable
+from ._holders import Holder, Holders
+from ._lock import AsyncLock, Lock
+
+__version__ = "0.4.0"
+
+__all__ = [
+    "AsyncLock",
+    "Client",
+    "Error",
+    "Holder",
+    "Holders",
+    "InvalidRequest",
+    "Lock",
+    "LockHeld",
+    "LockLost",
+    "Unavailable",
+]

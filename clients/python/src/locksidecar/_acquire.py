@@ -1,0 +1,81 @@
+"""Acquires a lock that is bound to its connection."""
+
+import os
+from typing import Any
+
+from ._clock import Validity, now
+from ._errors import Error, Unavailable, is_temporary
+from ._grant import Grant, grant_target
+from ._request import Request
+from ._response import Response, malformed
+from ._retry import Backoff, Wait
+from ._runtime import Runtime
+from ._transport import Transport
+
+PROMPT_RESPONSE = 0.01  # the longest round trip that measures the sidecar's clock well enough
+MAX_MEASUREMENT = 10.0
+GRANT_FIELDS = {"key", "owner", "fencing_token", "valid_for_ms", "valid_until_boottime_ms"}
+
+
+async def acquire(transport: Transport, runtime: Runtime, request: Request) -> Grant:
+    """Retries until the lock is granted or the wait is over."""
+    wait = Wait(request.wait)
+    backoff = Backoff()
+    while True:
+        parameter, deadline = wait.next_attempt()
+        try:
+            return await attempt(transport, runtime, f"{request.target}&wait={parameter}", deadline)
+        except Error as error:
+            if error.code == "invalid_wait" and wait.refused():
+                continue
+            if parameter == "forever" and isinstance(error.__cause__, TimeoutError):
+                continue  # a last attempt without a wait finds out who holds the lock
+
+            retry = is_temporary(error) or error.code in ("held", "wait_timeout", "queued")
+            if not retry or wait.remaining() == 0:
+                raise
+        await runtime.sleep(min(backoff.next(), wait.remaining()))
+
+
+async def attempt(transport: Transport, runtime: Runtime, target: str, deadline: float) -> Grant:
+    # With an owner, the sidecar refuses a DELETE that does not name this grant.
+    owner = f"py-{os.getpid()}-{os.urandom(8).hex()}"
+    sent_at = now()
+    stream = await transport.stream(runtime, "POST", f"{target}&owner={owner}", deadline)
+    try:
+        data = await read_grant(stream, deadline)
+        validity = await measure_validity(transport, runtime, data, sent_at)
+        if now() >= validity.deadline:
+            raise Unavailable("the lock had expired when its grant arrived") from TimeoutError()
+        return Grant(transport, runtime, stream, data, validity)
+    except OSError as error:
+        transport.finish(stream)
+        raise transport.unreachable(error)
+    except BaseException:
+        transport.finish(stream)
+        raise
+
+
+async def read_grant(stream: Response, deadline: float) -> dict[str, Any]:
+    name = ""
+    while not name:
+        name, data = await stream.read_event(deadline)
+    if name not in ("held", "at_risk") or not GRANT_FIELDS <= data.keys():
+        raise malformed()
+    return data
+
+
+async def measure_validity(transport: Transport, runtime: Runtime, data: dict[str, Any], sent_at: float) -> Validity:
+    received_at = now()
+    validity = Validity(data, received_at)
+    if received_at - sent_at <= PROMPT_RESPONSE:
+        return validity
+
+    # Either the request has waited, or the response is old. A second request shows which.
+    deadline = received_at + min(data["valid_for_ms"] / 1000, MAX_MEASUREMENT)
+    try:
+        current = await transport.call(runtime, "GET", grant_target(data), deadline)
+    except Error:
+        return Validity(data, sent_at)  # assume the oldest possible response
+    validity.observe(current, now())
+    return validity

@@ -1,0 +1,187 @@
+"""The public entry point."""
+
+import asyncio
+import inspect
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
+from contextlib import closing
+from typing import TypeVar
+
+from ._errors import LockHeld
+from ._holders import Holders
+from ._lock import AsyncLock, Block, Lock, LockContext
+from ._request import Duration, Request
+from ._runtime import ASYNCIO, THREADS, run
+from ._settings import Token, parse_url
+from ._transport import Transport
+from ._watch import Watch, get_holders
+
+T = TypeVar("T")
+
+CAMPAIGN_PAUSE = 0.25
+
+
+class Client:
+    """A client of one sidecar. Threads, event loops and forked processes can share it.
+
+    Durations are seconds or timedeltas.
+    """
+
+    def __init__(self, url: str | None = None, *, token: str | None = None) -> None:
+        """Creates a client without connecting.
+
+        url is http://host:port or unix:///path. The default is LOCKSIDECAR_URL, or else
+        http://127.0.0.1:5625. The default token is in the file LOCKSIDECAR_API_TOKEN_FILE.
+        """
+        self._transport = Transport(parse_url(url), Token(token))
+
+    def lock(
+        self,
+        key: str,
+        *,
+        wait: Duration | None = None,
+        ttl: Duration | None = None,
+        max_hold: Duration | None = None,
+        note: str | None = None,
+        limit: int | None = None,
+        shared: bool = False,
+    ) -> LockContext:
+        """Holds a lock during a with or async with statement. Locks are not reentrant.
+
+        Entering raises LockHeld or Unavailable when the wait is over. Leaving raises
+        LockLost if the lock was lost, unless the block has raised its own exception.
+
+        Args:
+            wait: How long to wait for the lock. None is unlimited, and 0 is one attempt.
+            ttl: How long the store keeps the lock if the sidecar stops renewing it.
+            max_hold: The lock is lost after this time, even if the process hangs.
+            note: Text for other clients, such as the holder's address.
+            limit: Allows this many holders at once: a semaphore.
+            shared: Allows other shared holders: a read lock.
+        """
+        request = Request(key, wait=wait, ttl=ttl, max_hold=max_hold, note=note, limit=limit, shared=shared)
+        return Block(self._transport, request)
+
+    def once(
+        self,
+        key: str,
+        id: str,
+        work: Callable[[Lock], object],
+        *,
+        keep: Duration | None = None,
+        wait: Duration | None = None,
+        ttl: Duration | None = None,
+        max_hold: Duration | None = None,
+        note: str | None = None,
+    ) -> bool:
+        """Calls work under a lock, unless it has succeeded for this key and ID. Reports whether it ran.
+
+        If work returns, its success is recorded for keep (default: 24 hours). If it raises
+        an exception or the process dies, the next caller runs it again. The other options
+        and the exceptions are those of lock.
+        """
+        block = Block(self._transport, Request(key, wait=wait, ttl=ttl, max_hold=max_hold, note=note).once(id, keep))
+        try:
+            with block as lock:
+                call(work, lock)
+        except LockHeld as error:
+            if block.entered or error.code != "done":
+                raise
+        return block.entered
+
+    async def once_async(
+        self,
+        key: str,
+        id: str,
+        work: Callable[[AsyncLock], Awaitable[object]],
+        *,
+        keep: Duration | None = None,
+        wait: Duration | None = None,
+        ttl: Duration | None = None,
+        max_hold: Duration | None = None,
+        note: str | None = None,
+    ) -> bool:
+        """Like once, for asyncio."""
+        block = Block(self._transport, Request(key, wait=wait, ttl=ttl, max_hold=max_hold, note=note).once(id, keep))
+        try:
+            async with block as lock:
+                await work(lock)
+        except LockHeld as error:
+            if block.entered or error.code != "done":
+                raise
+        return block.entered
+
+    def lead(
+        self,
+        key: str,
+        work: Callable[[Lock], T],
+        *,
+        ttl: Duration | None = None,
+        max_hold: Duration | None = None,
+        note: str | None = None,
+    ) -> T:
+        """Waits to become the leader and calls work, which must return when lock.lost is set.
+
+        After a loss, it discards work's result or exception and campaigns again. Otherwise
+        it ends with that result or exception. The options are those of lock.
+        """
+        request = Request(key, ttl=ttl, max_hold=max_hold, note=note)
+        while True:
+            block = Block(self._transport, request)
+            try:
+                with block as lock:
+                    return call(work, lock)
+            except Exception:
+                if not block.lost:
+                    raise
+            time.sleep(CAMPAIGN_PAUSE)
+
+    async def lead_async(
+        self,
+        key: str,
+        work: Callable[[AsyncLock], Awaitable[T]],
+        *,
+        ttl: Duration | None = None,
+        max_hold: Duration | None = None,
+        note: str | None = None,
+    ) -> T:
+        """Like lead, for asyncio."""
+        request = Request(key, ttl=ttl, max_hold=max_hold, note=note)
+        while True:
+            block = Block(self._transport, request)
+            try:
+                async with block as lock:
+                    return await work(lock)
+            except Exception:
+                if not block.lost:
+                    raise
+            await asyncio.sleep(CAMPAIGN_PAUSE)
+
+    def holders(self, key: str) -> Holders:
+        """Returns the holders of a lock, in all pods."""
+        return run(get_holders(self._transport, THREADS, key))
+
+    async def holders_async(self, key: str) -> Holders:
+        """Like holders, for asyncio."""
+        return await get_holders(self._transport, ASYNCIO, key)
+
+    def watch(self, key: str) -> Generator[Holders, None, None]:
+        """Yields the holders of a lock, and then each change. It reconnects, which repeats the state."""
+        with closing(Watch(self._transport, THREADS, key)) as watch:
+            while True:
+                yield run(watch.next())
+
+    async def watch_async(self, key: str) -> AsyncGenerator[Holders, None]:
+        """Like watch, for asyncio."""
+        with closing(Watch(self._transport, ASYNCIO, key)) as watch:
+            while True:
+                yield await watch.next()
+
+
+def call(work: Callable[[Lock], T], lock: Lock) -> T:
+    """Calls work. A coroutine function would return without having done anything."""
+    result = work(lock)
+    if inspect.iscoroutine(result):
+        result.close()
+        raise TypeError("work is a coroutine function; use once_async or lead_async")
+    return result

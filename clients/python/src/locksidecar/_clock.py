@@ -1,0 +1,42 @@
+"""The client's clock, and the validity of a grant on it. All times are in seconds."""
+
+import math
+import sys
+import time
+from typing import Any
+
+MAX_MARGIN = 0.5
+MAX_DRIFT = 0.001  # twice the largest frequency correction of NTP
+
+
+def now() -> float:
+    """Reads a monotonic clock. On Linux, it advances while the machine is suspended."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    return time.monotonic()
+
+
+class Validity:
+    """Converts the sidecar's deadlines to the client's clock.
+
+    The sidecar may run on another machine, so the offset between the clocks is
+    measured. Each message gives an upper bound, which is too high by the message's
+    delay. The lowest bound applies, so a delayed message cannot extend the lock.
+    """
+
+    def __init__(self, grant: dict[str, Any], received_at: float) -> None:
+        self._margin: float = min(MAX_MARGIN, grant["valid_for_ms"] / 1000 / 10)
+        self._offset = math.inf
+        self._measured_at = received_at
+        self.deadline = 0.0
+        """When to signal the loss: shortly before the validity ends."""
+        self.observe(grant, received_at)
+
+    def observe(self, message: dict[str, Any], received_at: float) -> None:
+        valid_until = message["valid_until_boottime_ms"] / 1000
+        written_at = valid_until - message["valid_for_ms"] / 1000
+        drift = abs(received_at - self._measured_at) * MAX_DRIFT
+
+        self._offset = min(received_at - written_at, self._offset + drift)
+        self._measured_at = received_at
+        self.deadline = valid_until + self._offset - self._margin

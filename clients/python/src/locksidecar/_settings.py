@@ -1,0 +1,66 @@
+"""The sidecar's address and API token."""
+
+import codecs
+import os
+import re
+from dataclasses import dataclass
+from urllib.parse import unquote, urlsplit
+
+from ._errors import InvalidRequest, Unavailable
+
+DEFAULT_URL = "http://127.0.0.1:5625"
+VALID_TOKEN = re.compile(r"[ -~]+")
+MAX_TOKEN_FILE_SIZE = 65536
+
+
+@dataclass(frozen=True)
+class Address:
+    url: str
+    host_header: str
+    host: str = ""
+    port: int = 0
+    path: str = ""  # of a Unix socket
+
+
+def parse_url(url: str | None) -> Address:
+    # The message does not quote the URL, which may contain a password.
+    invalid = InvalidRequest("invalid sidecar URL: use http://host:port or unix:///path (HTTPS is not supported)")
+    try:
+        parts = urlsplit(url or os.environ.get("LOCKSIDECAR_URL") or DEFAULT_URL)
+        port = 80 if parts.port is None else parts.port
+        host = (parts.hostname or "").encode("idna").decode()
+    except ValueError:
+        raise invalid from None
+
+    if "@" in parts.netloc or parts.query or parts.fragment or not parts.netloc.isascii():
+        raise invalid
+    if parts.scheme == "http" and host and not parts.path.strip("/"):
+        return Address("http://" + parts.netloc, parts.netloc, host=host, port=port)
+    if parts.scheme == "unix" and not parts.netloc and parts.path.startswith("/") and not parts.path.endswith("/"):
+        return Address("unix://" + parts.path, "localhost", path=unquote(parts.path))
+    raise invalid
+
+
+class Token:
+    def __init__(self, token: str | None) -> None:
+        if token is not None and not VALID_TOKEN.fullmatch(token):
+            raise InvalidRequest("the API token must be one line of printable ASCII")
+        self._token = token
+        self._path = os.environ.get("LOCKSIDECAR_API_TOKEN_FILE")
+
+    def get(self) -> str | None:
+        """Returns the token, if there is one. Its file is read each time, because it can be rotated."""
+        if self._token or not self._path:
+            return self._token
+
+        try:
+            with open(self._path, "rb") as file:
+                content = file.read(MAX_TOKEN_FILE_SIZE)
+        except OSError as error:
+            raise Unavailable(f"cannot read LOCKSIDECAR_API_TOKEN_FILE: {error.strerror}") from None
+
+        encoding = "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
+        token = re.sub(r"[\r\n]\s*\Z", "", content.decode(encoding, errors="replace"))
+        if not VALID_TOKEN.fullmatch(token):
+            raise Unavailable("LOCKSIDECAR_API_TOKEN_FILE must contain one line of printable ASCII")
+        return token

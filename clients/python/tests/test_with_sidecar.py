@@ -1,0 +1,107 @@
+"""Behavior that only the Python client has. test/clients starts the sidecar at LOCKSIDECAR_URL."""
+
+import asyncio
+import os
+import re
+import unittest
+from pathlib import Path
+from unittest import mock
+
+import locksidecar
+
+if "LOCKSIDECAR_URL" not in os.environ:
+    raise RuntimeError("these tests need their own sidecar; run make test-clients")
+
+locks = locksidecar.Client()
+
+
+class ThreadsTest(unittest.TestCase):
+    def test_child_that_leaves_the_block_does_not_release(self):
+        parent = os.getpid()
+        child_is_correct = False
+        try:
+            with locks.lock(self.id()) as lock:
+                if child := os.fork():
+                    self.assertEqual(os.waitpid(child, 0)[1], 0, "the child held the lock, or could not take its own")
+                    self.assertEqual(locks.holders(self.id()).holders[0].fencing_token, lock.fencing_token)
+                else:
+                    child_saw_loss = not lock.held() and lock.lost.is_set()
+        except locksidecar.LockLost as error:
+            if os.getpid() == parent:
+                raise
+            with locks.lock(self.id() + "/child", wait=0):
+                child_is_correct = child_saw_loss and error.cause == "forked"
+        finally:
+            if os.getpid() != parent:
+                os._exit(0 if child_is_correct else 1)
+
+    def test_context_manager_cannot_be_shared(self):
+        context = locks.lock(self.id(), shared=True)
+        with context as lock:
+            with self.assertRaisesRegex(RuntimeError, "only once"), context:
+                pass
+            self.assertTrue(lock.held())
+        self.assertFalse(lock.held())
+        self.assertFalse(lock.lost.is_set())
+
+    def test_interrupt_after_the_grant_leaves_no_lock(self):
+        with mock.patch("threading.Event", side_effect=KeyboardInterrupt):
+            with self.assertRaises(KeyboardInterrupt), locks.lock(self.id(), ttl=3600):
+                pass
+        with locks.lock(self.id(), wait=30) as lock:
+            self.assertTrue(lock.held())
+
+    def test_wait_beyond_the_sidecars_limit_ends_with_the_holder(self):
+        with locks.lock(self.id(), note="first"):
+            with self.assertRaises(locksidecar.LockHeld) as caught, locks.lock(self.id(), wait=1.5):
+                pass
+        self.assertEqual(caught.exception.holder.note, "first")
+
+    def test_work_error_has_a_note_about_the_loss(self):
+        with self.assertRaises(KeyError) as caught, locks.lock(self.id(), ttl=3, max_hold=3) as lock:
+            lock.lost.wait(60)
+            raise KeyError()
+        self.assertIn("was lost", caught.exception.__notes__[0])
+
+    def test_coroutine_function_is_not_recorded_as_done(self):
+        async def work(lock):
+            pass
+
+        with self.assertRaisesRegex(TypeError, "once_async"):
+            locks.once(self.id(), "1", work)
+        self.assertTrue(locks.once(self.id(), "1", lambda lock: None))
+
+    def test_readme(self):
+        readme = (Path(__file__).parent.parent / "README.md").read_text()
+        names = {"save": mock.Mock(), "order": None, "start_due_jobs": mock.Mock(side_effect=SystemExit)}
+        with self.assertRaises(SystemExit):
+            exec("".join(re.findall(r"```python\n(.*?)```", readme, re.DOTALL)), names)
+        self.assertGreater(names["save"].call_args.kwargs["fence"], 0)
+
+
+class AsyncioTest(unittest.IsolatedAsyncioTestCase):
+    async def test_cancellation_after_the_work_still_records_it(self):
+        async def work(lock):
+            asyncio.current_task().cancel()
+
+        with self.assertRaises(asyncio.CancelledError):
+            await asyncio.create_task(locks.once_async(self.id(), "1", work))
+        self.assertFalse(await locks.once_async(self.id(), "1", work))
+
+    async def test_timeout_releases_the_lock(self):
+        with self.assertRaises(TimeoutError):
+            async with asyncio.timeout(None) as timeout, locks.lock(self.id(), ttl=3600):
+                timeout.reschedule(0)
+                await asyncio.Event().wait()
+        self.assertEqual((await locks.holders_async(self.id())).state, "free")
+
+    async def test_threads_and_tasks_share_a_client(self):
+        def try_lock():
+            with locks.lock(self.id(), wait=0) as lock:
+                return lock.fencing_token
+
+        first = await asyncio.to_thread(try_lock)
+        async with locks.lock(self.id()) as lock:
+            self.assertGreater(lock.fencing_token, first)
+            with self.assertRaises(locksidecar.LockHeld):
+                await asyncio.to_thread(try_lock)
