@@ -1,0 +1,114 @@
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/store/record"
+)
+
+// reviewInterval limits the requests of a sidecar that lacks a permission and is probed often.
+const reviewInterval = 5 * time.Second
+
+// verbs are the permissions that the store needs. Without some of them locks would still work,
+// but waiters would be slow and unused Leases would accumulate.
+var verbs = []string{"get", "list", "watch", "create", "update", "patch", "delete"}
+
+// review is the result of asking the API server about all verbs.
+type review struct {
+	at      time.Time
+	denials int64 // client.denials at that time
+	missing []string
+}
+
+// Ping implements [record.Backend]. It creates a Lease in a dry run, which passes
+// authentication and admission control and reads from etcd, but stores nothing.
+func (b *backend) Ping(ctx context.Context) (record.Reading, error) {
+	probe := b.encode(record.Write{New: new(record.Record)}) // no lock has the empty key
+	reading, err := b.client.call(ctx, http.MethodPost, b.leases+"?dryRun=All", probe, new(struct{}))
+	if errors.Is(err, record.ErrConflict) {
+		err = nil
+	}
+	if err != nil && !hasReason(err, store.ReasonAuthFailed) {
+		return reading, err
+	}
+
+	missing, reviewErr := b.missingVerbs(ctx)
+	switch {
+	case len(missing) > 0:
+		text := missingPermissions(b.client.namespace, missing...)
+		return reading, &store.Error{Reason: store.ReasonAuthFailed, Certain: true, Err: store.Public(text)}
+	case err != nil:
+		return reading, err
+	default:
+		return reading, reviewErr
+	}
+}
+
+// missingVerbs returns the verbs that the service account may not use. Once it has all, the
+// server is asked again only after it has denied a request.
+func (b *backend) missingVerbs(ctx context.Context) ([]string, error) {
+	denials := b.client.denials.Load()
+	if last := b.lastReview.Load(); last != nil && last.isCurrent(denials) {
+		return last.missing, nil
+	}
+
+	allowed := make([]bool, len(verbs))
+	failures := make([]error, len(verbs))
+	var requests sync.WaitGroup
+	for i, verb := range verbs {
+		requests.Go(func() { allowed[i], failures[i] = b.isAllowed(ctx, verb) })
+	}
+	requests.Wait()
+
+	result := &review{at: time.Now(), denials: denials}
+	for i, verb := range verbs {
+		if failures[i] != nil {
+			return nil, failures[i]
+		}
+		if !allowed[i] {
+			result.missing = append(result.missing, verb)
+		}
+	}
+	b.lastReview.Store(result)
+	return result.missing, nil
+}
+
+func (r *review) isCurrent(denials int64) bool {
+	if len(r.missing) > 0 {
+		return time.Since(r.at) < reviewInterval
+	}
+	return r.denials == denials
+}
+
+func (b *backend) isAllowed(ctx context.Context, verb string) (bool, error) {
+	question := object{"spec": object{"resourceAttributes": object{
+		"namespace": b.client.namespace,
+		"group":     apiGroup,
+		"resource":  "leases",
+		"verb":      verb,
+	}}}
+	var answer struct {
+		Status struct {
+			Allowed bool `json:"allowed"`
+		} `json:"status"`
+	}
+
+	_, err := b.client.call(ctx, http.MethodPost, "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", question, &answer)
+	if hasReason(err, store.ReasonAuthFailed) {
+		return true, nil // a cluster may forbid the question; a request then reports its own verb
+	}
+	return answer.Status.Allowed, err
+}
+
+func missingPermissions(namespace string, missing ...string) string {
+	const text = "the service account may not %s leases in namespace %s; add it to the chart's store.kubernetes.serviceAccounts, " +
+		"or bind it to a Role that allows %s on leases.%s; see docs/kubernetes-store.md#permissions"
+	return fmt.Sprintf(text, strings.Join(missing, ", "), namespace, strings.Join(verbs, ", "), apiGroup)
+}
