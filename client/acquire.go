@@ -1,0 +1,107 @@
+package client
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/duration"
+	"github.com/locksidecar/locksidecar/internal/waitlimit"
+)
+
+var (
+	errWaitEnded    = errors.New("the wait has ended")
+	errExpiredGrant = errors.New("the lock expired before the response arrived")
+)
+
+// keepAlive asks the sidecar to keep the connection after the stream. Otherwise each lock
+// would leave a port in TIME_WAIT.
+var keepAlive = http.Header{"Connection": {"keep-alive"}}
+
+// Acquire acquires a lock that the caller must release. Prefer [Client.Do], which does that.
+//
+// ctx cancels the wait, and is the parent of [Lock.Context]. It never releases the lock.
+func (c *Client) Acquire(ctx context.Context, key string, options ...Option) (*Lock, error) {
+	return c.acquire(ctx, key, newSettings(options))
+}
+
+// acquire repeats the request until it succeeds, fails permanently or runs out of time.
+func (c *Client) acquire(ctx context.Context, key string, s settings) (*Lock, error) {
+	start := time.Now()
+	remaining := func() time.Duration {
+		if s.wait == duration.Forever {
+			return duration.Forever
+		}
+		return max(0, s.wait-time.Since(start))
+	}
+
+	accepted := waitlimit.Any()
+	var pauses backoff
+	for {
+		wait := accepted.Choose(remaining())
+		lock, err := c.tryAcquire(ctx, key, s, wait, remaining())
+		switch {
+		case err == nil, ctx.Err() != nil:
+			return lock, err
+		case Code(err) == "invalid_wait" && wait > 0:
+			accepted.Exclude(wait)
+			continue
+		case errors.Is(err, errWaitEnded):
+			continue // a last request shows whether the lock is held or the store is unavailable
+		case !mayPass(err), remaining() == 0:
+			return nil, err
+		}
+
+		duration.Sleep(ctx, min(pauses.next(), remaining()))
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+	}
+}
+
+// mayPass reports whether a later acquire request can succeed.
+func mayPass(err error) bool {
+	return Temporary(err) || errors.Is(err, ErrHeld) && Code(err) != "done"
+}
+
+// tryAcquire sends one request, which may spend the given wait in the queue. If that is
+// forever, tryAcquire enforces the limit by closing the connection.
+func (c *Client) tryAcquire(ctx context.Context, key string, s settings, wait, limit time.Duration) (*Lock, error) {
+	requestCtx, cancel := c.withWaitTimeout(ctx, wait, limit)
+	defer cancel()
+
+	// With an owner, a DELETE that names no grant is refused. A new one for each request
+	// makes sure that the sidecar never responds with an existing grant.
+	owner := fmt.Sprintf("go-%d-%s", os.Getpid(), rand.Text()[:16])
+	s.params.Set("owner", owner)
+	s.params.Set("wait", waitlimit.Parameter(wait))
+
+	stream, err := c.Bind(requestCtx, key, s.params, keepAlive)
+	if errors.Is(err, ErrStreamEnded) {
+		return nil, c.unreachable(ctx, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	lock := newLock(ctx, c, stream, owner)
+	if lock.Err() != nil {
+		_ = lock.Release()
+		return nil, c.unreachable(ctx, errExpiredGrant)
+	}
+	return lock, nil
+}
+
+func (c *Client) withWaitTimeout(ctx context.Context, wait, limit time.Duration) (context.Context, context.CancelFunc) {
+	switch {
+	case wait != duration.Forever:
+		return c.withTimeout(ctx, duration.SaturatingAdd(wait, responseTimeout))
+	case limit != duration.Forever:
+		return context.WithTimeoutCause(ctx, limit, errWaitEnded)
+	}
+	return ctx, func() {}
+}

@@ -1,0 +1,203 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/locksidecar/locksidecar/internal/clock"
+	"github.com/locksidecar/locksidecar/internal/httpapi"
+	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store/memory"
+	"github.com/locksidecar/locksidecar/internal/testutil/lockertest"
+)
+
+const testTimeout = 30 * time.Second
+
+// TestMain starts the sidecar of the examples, and checks that no test leaks a goroutine.
+func TestMain(m *testing.M) {
+	ctx, cancel := context.WithCancel(context.Background())
+	address, _, shutdown := serveSidecar(ctx)
+	os.Setenv("LOCKSIDECAR_URL", address)
+	os.Unsetenv("LOCKSIDECAR_API_TOKEN_FILE")
+
+	code := m.Run()
+	cancel()
+	shutdown()
+
+	// All servers of a process share one poller, which never stops.
+	if err := goleak.Find(goleak.IgnoreAnyFunction("github.com/locksidecar/locksidecar/internal/httpconn.(*poller).run")); err != nil {
+		log.Fatal(err)
+	}
+	os.Exit(code)
+}
+
+func newClient(t *testing.T, url string) *Client {
+	t.Helper()
+	c, err := New(Config{URL: url})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+func startSidecar(t *testing.T, changes ...func(*httpapi.Config)) (*Client, *locker.Locker) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(context.Background()) // t.Context ends before the locks are released
+	address, locks, shutdown := serveSidecar(ctx, changes...)
+	t.Cleanup(func() {
+		cancel()
+		shutdown()
+	})
+	return newClient(t, address), locks
+}
+
+// serveSidecar serves the real API on the memory store.
+func serveSidecar(ctx context.Context, changes ...func(*httpapi.Config)) (address string, _ *locker.Locker, shutdown func()) {
+	lockerConfig := lockertest.Config(clock.BootTime)
+	lockerConfig.StoreTimeout = testTimeout
+	locks := locker.New(lockerConfig, memory.New("shop/web-0"))
+	go locks.Run(ctx)
+
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		log.Fatal(err)
+	}
+	config := httpapi.Config{
+		Locks:      locks,
+		Log:        slog.New(slog.DiscardHandler),
+		Now:        clock.BootTime,
+		DefaultTTL: 30 * time.Second,
+		MaxTTL:     time.Hour,
+		MaxWait:    time.Hour,
+	}
+	for _, change := range changes {
+		change(&config)
+	}
+	server := httpapi.New(config)
+	go func() { _ = server.Serve(listener) }()
+	return "http://" + listener.Addr().String(), locks, func() { _ = server.Shutdown(ctx) }
+}
+
+func startServer(t *testing.T, handler http.HandlerFunc) *Client {
+	t.Helper()
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	return newClient(t, server.URL)
+}
+
+// startFake serves a fixed response and records the last request.
+func startFake(t *testing.T, status int, contentType, body string) (c *Client, last *http.Request) {
+	t.Helper()
+	last = new(http.Request)
+	c = startServer(t, func(w http.ResponseWriter, r *http.Request) {
+		*last = *r
+		w.Header().Set("Content-Type", contentType)
+		w.WriteHeader(status)
+		_, _ = io.WriteString(w, body)
+	})
+	return c, last
+}
+
+// mustPost acquires a lock that is not bound to a connection.
+func mustPost(t *testing.T, c *Client, key string, params url.Values) Response {
+	t.Helper()
+	response, err := c.Call(t.Context(), http.MethodPost, "/locks/"+key, params, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return response
+}
+
+func mustAcquire(t *testing.T, c *Client, key string, options ...Option) *Lock {
+	t.Helper()
+	lock, err := c.Acquire(t.Context(), key, options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = lock.Release() })
+	return lock
+}
+
+// revoke releases a lock without its holder's consent.
+func revoke(t *testing.T, c *Client, key string) {
+	t.Helper()
+	_, err := c.Call(t.Context(), http.MethodDelete, "/locks/"+key, url.Values{"force": {"true"}}, nil)
+	wantError(t, err, nil)
+}
+
+func noWork(context.Context, *Lock) error { return nil }
+
+// background calls f in a goroutine, and returns a channel for its result.
+func background(f func() error) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- f() }()
+	return result
+}
+
+func receive[T any](t *testing.T, what string, values <-chan T) T {
+	t.Helper()
+	select {
+	case value := <-values:
+		return value
+	case <-time.After(testTimeout):
+		t.Fatalf("timed out waiting for %s", what)
+		panic("unreachable")
+	}
+}
+
+// acquireError acquires the key "k" and returns the error, which must have type E.
+func acquireError[E error](t *testing.T, c *Client, params url.Values) E {
+	t.Helper()
+	_, err := c.Call(t.Context(), http.MethodPost, "/locks/k", params, new(grant))
+	typed, ok := errors.AsType[E](err)
+	if !ok {
+		t.Fatalf("error = %v (%T), want a %T", err, err, typed)
+	}
+	return typed
+}
+
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s = %+v, want %+v", what, got, want)
+	}
+}
+
+func wantContains(t *testing.T, what, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) {
+		t.Errorf("%s = %q, want it to contain %q", what, got, want)
+	}
+}
+
+func wantError(t *testing.T, got, want error) {
+	t.Helper()
+	if !errors.Is(got, want) {
+		t.Errorf("error = %v, want %v", got, want)
+	}
+}
+
+func eventually(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	deadline := time.Now().Add(testTimeout)
+	for !condition() {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+		time.Sleep(time.Millisecond)
+	}
+}

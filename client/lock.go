@@ -1,0 +1,174 @@
+package client
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/duration"
+)
+
+// A loss is signaled a tenth of the first validity before the validity ends, and at most
+// maxMargin before. That allows for a late timer.
+const maxMargin = 500 * time.Millisecond
+
+// Lock is an acquired lock. Its methods are safe for concurrent use.
+type Lock struct {
+	// Key is the lock's key. In [Client.Once], it includes the ID.
+	Key string
+
+	// FencingToken increases with each grant of the key. A resource that rejects lower
+	// tokens is safe from a holder that was paused and does not yet know of its loss.
+	FencingToken int64
+
+	client *Client
+	stream *Stream
+	owner  string
+	margin time.Duration
+
+	ctx         context.Context
+	cancel      context.CancelCauseFunc
+	streamEnded chan struct{}
+
+	releaseOnce sync.Once
+	releaseErr  error
+
+	mu         sync.Mutex
+	validUntil Deadline
+	expiry     *time.Timer
+	ended      *Error // nil while the lock is held
+}
+
+func newLock(ctx context.Context, c *Client, stream *Stream, owner string) *Lock {
+	l := &Lock{
+		Key:          stream.grant.Key,
+		FencingToken: stream.grant.FencingToken,
+		client:       c,
+		stream:       stream,
+		owner:        owner,
+		margin:       min(duration.Millis(stream.grant.ValidForMS)/10, maxMargin),
+		streamEnded:  make(chan struct{}),
+	}
+	l.ctx, l.cancel = context.WithCancelCause(ctx)
+	l.setValidity(stream.Grant.ValidUntil)
+
+	go l.readEvents()
+	return l
+}
+
+// Context returns a context for the work. It is canceled when the lock is lost or released,
+// and when the context of [Client.Acquire] ends. After a loss, its cause matches [ErrLost].
+func (l *Lock) Context() context.Context { return l.ctx }
+
+// Err returns nil while the lock is held, and afterwards an error that matches [ErrLost].
+// It reads the clock, so it also notices a loss during a pause that has only just ended.
+func (l *Lock) Err() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if !l.heldLocked() {
+		return l.ended
+	}
+	return nil
+}
+
+// readEvents runs until the stream ends.
+func (l *Lock) readEvents() {
+	defer close(l.streamEnded)
+
+	for {
+		event, err := l.stream.Next()
+		switch {
+		case err != nil:
+			l.lose("disconnected")
+			return
+		case event.Kind == "lost":
+			l.lose(event.fields.Cause)
+		case event.Kind == "released":
+			l.lose("revoked")
+		case event.hasValidity():
+			l.setValidity(event.ValidUntil)
+		}
+	}
+}
+
+// setValidity moves the end of the validity, in either direction.
+func (l *Lock) setValidity(validUntil Deadline) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.ended != nil {
+		return
+	}
+	if l.expiry != nil {
+		l.expiry.Stop()
+	}
+	l.validUntil = validUntil
+	l.expiry = time.AfterFunc(validUntil.Remaining()-l.margin, l.expire)
+}
+
+// expire ends the lock, unless a renewal has arrived since the timer fired.
+func (l *Lock) expire() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.heldLocked() {
+		l.expiry.Reset(l.validUntil.Remaining() - l.margin)
+	}
+}
+
+// lose records a loss, unless the lock has ended. The connection stays open, because
+// closing it could pass the lock on while the work is still stopping.
+func (l *Lock) lose(cause string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.ended == nil {
+		l.endLocked(lostError(cause))
+	}
+}
+
+// endWork records that the work has ended. It returns the loss, if there was one.
+func (l *Lock) endWork() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if !l.heldLocked() {
+		return l.ended
+	}
+	l.cancel(nil) // a release is no failure
+	l.endLocked(&Error{Code: "not_held", Title: "the lock was released"})
+	return nil
+}
+
+// heldLocked ends the lock if its validity is over, and reports whether it is still held.
+func (l *Lock) heldLocked() bool {
+	if l.ended == nil && l.validUntil.Remaining() <= l.margin {
+		l.endLocked(lostError("expired"))
+	}
+	return l.ended == nil
+}
+
+func (l *Lock) endLocked(reason *Error) {
+	l.ended = reason
+	l.expiry.Stop()
+	l.cancel(reason)
+}
+
+var lossDetails = map[string]string{
+	"expired":      "it was not renewed in time, or has reached its maximum hold time",
+	"taken":        "another client has it",
+	"gone":         "it disappeared from the store",
+	"max_hold":     "it reached its maximum hold time",
+	"shutdown":     "the sidecar shut down",
+	"revoked":      "another client released it",
+	"disconnected": "the connection to the sidecar ended",
+}
+
+func lostError(cause string) *Error {
+	detail, known := lossDetails[cause]
+	if !known {
+		detail = cause
+	}
+	return &Error{Code: "lost", Title: ErrLost.Error(), Detail: detail, Cause: cause}
+}

@@ -1,0 +1,98 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+)
+
+const (
+	minKeep = time.Second
+	maxKeep = 366 * 24 * time.Hour
+
+	// A success is recorded again at recordInterval, for at most recordTimeout.
+	recordInterval = 250 * time.Millisecond
+	recordTimeout  = time.Minute
+)
+
+// Once calls work unless it has already succeeded for this key and ID, in any pod. While
+// another client runs it, Once waits for the outcome. If that run fails or its process dies,
+// the next caller runs the work. Runs with different IDs do not exclude each other.
+//
+// If work returns nil, Once records the success for the period of [Keep]. ran reports
+// whether work was called. Errors are those of [Client.Do], and [ErrUnavailable] with ran set
+// if the success could not be recorded within a minute. After any error, and after a crash
+// just before the record, the work can run again.
+func (c *Client) Once(ctx context.Context, key, id string, work Work, options ...Option) (ran bool, err error) {
+	s := newSettings(options)
+	s.params.Set("id", id)
+
+	// The sidecar would reject it only after the work has run.
+	if s.keep != nil && (*s.keep < minKeep || *s.keep > maxKeep) {
+		return false, &Error{Code: "invalid_keep", Title: "invalid keep", Detail: fmt.Sprintf("keep must be from 1s to 366 days, got %v", *s.keep)}
+	}
+
+	lock, err := c.acquire(ctx, key, s)
+	if Code(err) == "done" {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+
+	return true, joinLoss(lock.run(func(ctx context.Context, lock *Lock) error {
+		if err := work(ctx, lock); err != nil {
+			return err
+		}
+		return lock.releaseAsDone(s.keep)
+	}))
+}
+
+// releaseAsDone releases the lock and records the success of its run.
+func (l *Lock) releaseAsDone(keep *time.Duration) error {
+	params := l.handle()
+	params.Set("done", "true")
+	if keep != nil {
+		params.Set("keep", formatDuration(*keep))
+	}
+
+	recorded := false
+	err := l.finish(func() error {
+		recorded = true
+		return l.record(params)
+	})
+	if err == nil && !recorded {
+		return l.Err() // the work has released the lock itself
+	}
+	return err
+}
+
+// record repeats the release until its outcome is known.
+func (l *Lock) record(params url.Values) error {
+	deadline := time.Now().Add(recordTimeout)
+	var unanswered error
+	for {
+		err := l.sendRelease(params)
+		refused, _ := errors.AsType[*Error](err)
+		switch {
+		case err == nil:
+			return nil
+		case unanswered != nil && refused != nil && refused.Cause == "revoked":
+			// The grant is gone, and the request without a response may have released it.
+			return notRecorded(unanswered)
+		case errors.Is(err, ErrLost):
+			return err
+		case !Temporary(err), time.Now().After(deadline):
+			return notRecorded(err)
+		case refused == nil:
+			unanswered = err
+		}
+		time.Sleep(recordInterval)
+	}
+}
+
+func notRecorded(err error) error {
+	return fmt.Errorf("the work succeeded, but the store has not confirmed the record, so it may run again: %w", err)
+}

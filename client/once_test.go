@@ -1,0 +1,50 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"testing"
+	"time"
+)
+
+func TestOnceRejectsKeepBeforeTheWork(t *testing.T) {
+	c, _ := startScripted(t, time.Hour, nil)
+	for _, keep := range []time.Duration{0, minKeep - 1, maxKeep + 1} {
+		ran, err := c.Once(t.Context(), "k", "1", noWork, Keep(keep))
+		wantError(t, err, ErrInvalid)
+		wantEqual(t, "ran", ran, false)
+	}
+}
+
+func TestOnceRepeatsTheRecordUntilItsOutcomeIsKnown(t *testing.T) {
+	unconfirmed, notHeld := refuse(503, "release_unconfirmed"), refuse(404, "not_held")
+	for name, test := range map[string]struct {
+		responses []http.HandlerFunc
+		want      error
+	}{
+		"confirmed later": {[]http.HandlerFunc{unconfirmed, disconnect}, nil},
+		"lost":            {[]http.HandlerFunc{unconfirmed, refuse(410, "lost")}, ErrLost},
+		"not held":        {[]http.HandlerFunc{notHeld}, ErrLost},
+		"unknown":         {[]http.HandlerFunc{disconnect, notHeld}, ErrUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, sidecar := startScripted(t, time.Hour, map[string][]http.HandlerFunc{"DELETE": test.responses})
+			ran, err := c.Once(t.Context(), "k", "1", noWork, Keep(time.Minute))
+			wantEqual(t, "ran", ran, true)
+			wantError(t, err, test.want)
+			wantEqual(t, "matches ErrLost", errors.Is(err, ErrLost), test.want == ErrLost)
+
+			for _, params := range sidecar.received("DELETE") {
+				wantEqual(t, "done and keep", params.Get("done")+" "+params.Get("keep"), "true 60000ms")
+			}
+		})
+	}
+}
+
+func TestOnceReportsThatTheWorkReleasedTheLock(t *testing.T) {
+	c, _ := startScripted(t, time.Hour, map[string][]http.HandlerFunc{"DELETE": {disconnect}})
+	_, err := c.Once(t.Context(), "k", "1", func(_ context.Context, lock *Lock) error { return lock.Release() })
+	wantError(t, err, ErrLost)
+}
