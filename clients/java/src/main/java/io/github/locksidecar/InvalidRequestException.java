@@ -1,0 +1,14 @@
+package io.github.locksidecar;
+
+/** A key, ID or option is invalid. */
+public final class InvalidRequestException extends LockException {
+  private static final long serialVersionUID = 1;
+
+  InvalidRequestException(Problem problem) {
+    super(problem);
+  }
+
+  InvalidRequestException(String what, String detail) {
+    this(new Problem("invalid " + what, detail));
+  }
+}

@@ -1,0 +1,24 @@
+package io.github.locksidecar;
+
+/** The lock was lost, so the work may have overlapped with another holder's. */
+public final class LockLostException extends LockException {
+  private static final long serialVersionUID = 1;
+
+  private final String reason;
+
+  LockLostException(String reason) {
+    this(0, reason, "");
+  }
+
+  LockLostException(int status, String reason, String detail) {
+    super(new Problem(status, "lost", "the lock was lost (" + reason + ")", detail));
+    this.reason = reason;
+  }
+
+  /**
+   * Returns the sidecar's cause, such as {@code expired}, or else {@code disconnected}.
+   */
+  public String reason() {
+    return reason;
+  }
+}

@@ -1,0 +1,60 @@
+package io.github.locksidecar;
+
+/** The requests that end one grant. */
+final class Release {
+  private static final double TIMEOUT_MS = 5000;
+  private static final double RECORD_TIMEOUT_MS = 60_000;
+  private static final long RECORD_PAUSE_MS = 250;
+
+  private final Sidecar sidecar;
+  private final Json grant;
+
+  Release(Sidecar sidecar, Json grant) {
+    this.sidecar = sidecar;
+    this.grant = grant;
+  }
+
+  /** Releases the lock without recording anything. */
+  void send() throws InterruptedException {
+    call(request());
+  }
+
+  /** Releases the lock and records the run as done. Null selects the default duration. */
+  void recordSuccess(Double keepMs) throws InterruptedException {
+    Request request = request().with("done", true).withMillis("keep", keepMs);
+    double deadline = Background.now() + RECORD_TIMEOUT_MS;
+    boolean responseMissed = false;
+    while (true) {
+      try {
+        call(request);
+        return;
+      } catch (LockException e) {
+        boolean mayBeRecorded = responseMissed && e.status() == 404;
+        if (e instanceof LockLostException && !mayBeRecorded) {
+          throw e;
+        }
+        if (!e.isTemporary() || Background.now() >= deadline) {
+          String title = "the work has run, but the sidecar did not confirm that it recorded it";
+          throw new UnavailableException(new Problem(e.status(), e.code(), title, e.detail()));
+        }
+        responseMissed |= e instanceof NoResponseException;
+      }
+      Thread.sleep(RECORD_PAUSE_MS);
+    }
+  }
+
+  private Request request() {
+    return new Request("DELETE", "locks", grant.string("key"))
+        .with("owner", grant.string("owner"))
+        .with("fencing_token", grant.number("fencing_token").orElse(0));
+  }
+
+  private void call(Request request) throws InterruptedException {
+    try {
+      sidecar.call(request, TIMEOUT_MS);
+    } catch (LockException e) {
+      boolean isGone = e.status() == 404 || e.status() == 409;
+      throw isGone ? new LockLostException(e.status(), "gone", e.detail()) : e;
+    }
+  }
+}

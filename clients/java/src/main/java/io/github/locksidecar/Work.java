@@ -1,0 +1,12 @@
+package io.github.locksidecar;
+
+/**
+ * Code that runs under a lock.
+ *
+ * @param <E> the checked exception that the code can throw
+ */
+@FunctionalInterface
+public interface Work<E extends Exception> {
+  /** Does the work. The caller releases the lock afterwards. */
+  void run(Lock lock) throws E, InterruptedException;
+}

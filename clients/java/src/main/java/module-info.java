@@ -1,0 +1,6 @@
+/**
+ * The locksidecar client. Start with {@link io.github.locksidecar.LockClient}.
+ */
+module io.github.locksidecar {
+  exports io.github.locksidecar;
+}

@@ -1,0 +1,122 @@
+export interface ClientOptions {
+  /** `http://host:port` or `unix:///path`. Default: `LOCKSIDECAR_URL`, or `http://127.0.0.1:5625`. */
+  url?: string;
+  /** The API token. Default: the content of the file `LOCKSIDECAR_API_TOKEN_FILE`, if that is set. */
+  token?: string;
+}
+
+export interface CancelOptions {
+  /** Ends a wait, and tells running work to stop. It never releases a lock. */
+  signal?: AbortSignal;
+}
+
+export interface LeadOptions extends CancelOptions {
+  /** How long the lock outlasts a failed sidecar. Default: the sidecar's setting, normally 30 s. */
+  ttlMs?: number;
+  /** The lock is lost this long after the grant, even if this process hangs. */
+  maxHoldMs?: number;
+  /** Text for other clients, such as the leader's address. */
+  note?: string;
+}
+
+export interface WaitOptions extends LeadOptions {
+  /** How long to wait for the lock. 0 makes one attempt. Default: `Infinity`. */
+  waitMs?: number;
+}
+
+export interface LockOptions extends WaitOptions {
+  /** Makes the lock a semaphore with this many permits. */
+  limit?: number;
+  /** Acquires a shared (read) lock. */
+  shared?: boolean;
+}
+
+export interface OnceOptions extends WaitOptions {
+  /** How long a success is remembered. Default: 24 hours. */
+  keepMs?: number;
+}
+
+export interface Lock {
+  readonly key: string;
+  /** Higher than the token of every earlier holder of the key. */
+  readonly fencingToken: number;
+  /** Aborted with a {@link LockLostError} if the lock is lost, and when the caller's signal is aborted. */
+  readonly signal: AbortSignal;
+  /** False after a loss or release. It reads the clock, so it also works while the event loop is blocked. */
+  readonly held: boolean;
+  /** Releases the lock. Rejects with a {@link LockLostError} if it was lost. Later calls have the same result. */
+  release(): Promise<void>;
+}
+
+export type Work<T> = (lock: Lock) => T | PromiseLike<T>;
+
+export interface Holder {
+  pod: string;
+  note: string;
+  since: Date | null;
+  /** Null if unknown, as in a {@link LockHeldError}. */
+  fencingToken: number | null;
+}
+
+export interface Holders {
+  /** `held`, `free`, `min_hold`, `broken` or `unknown`. */
+  state: string;
+  holders: Holder[];
+}
+
+/** A client of one sidecar. It needs no closing. Concurrent calls exclude each other; locks are not reentrant. */
+export class Client {
+  constructor(options?: ClientOptions);
+
+  /** Runs `work` under the lock, and releases the lock when `work` has settled. */
+  withLock<T>(key: string, work: Work<T>): Promise<T>;
+  withLock<T>(key: string, options: LockOptions, work: Work<T>): Promise<T>;
+
+  /** Acquires a lock, which the caller must release. Prefer {@link Client.withLock}. */
+  acquire(key: string, options?: LockOptions): Promise<Lock>;
+
+  /**
+   * Runs `work` unless it has already succeeded for this ID, and reports whether it ran.
+   * Work that stops before it is complete must throw, or it counts as a success.
+   */
+  once(key: string, id: string, work: Work<unknown>): Promise<boolean>;
+  once(key: string, id: string, options: OnceOptions, work: Work<unknown>): Promise<boolean>;
+
+  /**
+   * Waits for the lock and runs `work` as the leader. After a loss, it waits for `work` to
+   * settle and campaigns again. Otherwise it returns the result of `work`.
+   */
+  lead<T>(key: string, work: Work<T>): Promise<T>;
+  lead<T>(key: string, options: LeadOptions, work: Work<T>): Promise<T>;
+
+  /** Returns the holders in all pods. The result can be out of date. */
+  holders(key: string, options?: CancelOptions): Promise<Holders>;
+
+  /** Yields the holders, and again after each change. It reconnects after a failure. */
+  watch(key: string, options?: CancelOptions): AsyncGenerator<Holders, void, undefined>;
+}
+
+export class LockError extends Error {
+  /** The sidecar's error code. Empty if it sent none. */
+  readonly code: string;
+  readonly detail: string;
+  /** The HTTP status. 0 if the error is not a response. */
+  readonly status: number;
+}
+
+/** Another client held the lock for the whole wait. */
+export class LockHeldError extends LockError {
+  readonly holder: Holder | null;
+}
+
+/** The lock was lost, so the work may have overlapped with another holder's. */
+export class LockLostError extends LockError {
+  /** The sidecar's cause, such as `expired` or `revoked`, or `disconnected`. */
+  readonly reason: string;
+}
+
+/** The sidecar or its store is unavailable, or denied access. */
+export class UnavailableError extends LockError {}
+
+/** A key, ID or option is invalid. */
+export class InvalidRequestError extends LockError {}

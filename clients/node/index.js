@@ -1,0 +1,6 @@
+'use strict';
+
+const { Client } = require('./lib/client');
+const { InvalidRequestError, LockError, LockHeldError, LockLostError, UnavailableError } = require('./lib/errors');
+
+module.exports = { Client, InvalidRequestError, LockError, LockHeldError, LockLostError, UnavailableError };

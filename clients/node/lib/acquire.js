@@ -1,0 +1,134 @@
+'use strict';
+
+const { randomUUID } = require('node:crypto');
+const { pid } = require('node:process');
+
+const { LockHeldError, NoResponseError, codeOf, isTemporary } = require('./errors');
+const { Exchange, call } = require('./exchange');
+const { Grant } = require('./grant');
+const { checkString, duration } = require('./options');
+const { backoff, now, sleep, throwIfAborted } = require('./time');
+const { Validity } = require('./validity');
+
+/** How much longer than its wait a request can take. */
+const RESPONSE_TIMEOUT_MS = 15 * 1000;
+/** The longest round trip that measures the sidecar's clock well enough. */
+const PROMPT_RESPONSE_MS = 10;
+const MEASUREMENT_TIMEOUT_MS = 10 * 1000;
+const DEFAULT_MAX_WAIT_MS = 3600 * 1000;
+
+/** Finds a wait that the sidecar accepts: it has a maximum, and some refuse wait=forever. */
+class WaitLimit {
+  constructor() {
+    this.maxMs = Number.MAX_SAFE_INTEGER;
+    this.forever = true;
+  }
+
+  /** @param {number} remainingMs */
+  choose(remainingMs) {
+    if (remainingMs <= this.maxMs) return remainingMs;
+    return this.forever ? Infinity : this.maxMs;
+  }
+
+  /** @param {number} waitMs */
+  refused(waitMs) {
+    if (waitMs === Infinity) {
+      this.forever = false;
+      this.maxMs = Math.min(this.maxMs, DEFAULT_MAX_WAIT_MS);
+    } else {
+      this.maxMs = waitMs < 2000 ? 0 : waitMs / 2;
+    }
+  }
+}
+
+/**
+ * Acquires a lock, and retries temporary failures for as long as the wait lasts.
+ * @param {import('./settings').Settings} settings
+ * @param {string} key
+ * @param {import('./options').Options} options
+ * @param {string} [id]
+ */
+async function acquire(settings, key, { waitMs = Infinity, ttlMs, maxHoldMs, note, limit, shared, signal }, id) {
+  checkString('key', key);
+  const params = { id, note, limit, shared: shared || undefined, ttl: duration(ttlMs), max_hold: duration(maxHoldMs) };
+  const deadline = now() + waitMs;
+  const remaining = () => Math.max(deadline - now(), 0);
+  const waitLimit = new WaitLimit();
+
+  for (let failures = 0; ; ) {
+    const wait = waitLimit.choose(remaining());
+    const endsHere = wait === Infinity;
+    try {
+      return await attempt(settings, {
+        key,
+        signal,
+        params: { ...params, wait: endsHere ? 'forever' : duration(wait) },
+        timeoutMs: endsHere ? remaining() : wait + RESPONSE_TIMEOUT_MS,
+      });
+    } catch (error) {
+      throwIfAborted(signal);
+      if (codeOf(error) === 'invalid_wait' && wait > 0) {
+        waitLimit.refused(wait);
+        continue;
+      }
+      if (!isTemporary(error) && !(error instanceof LockHeldError)) throw error;
+      // If this side ended the wait, one more attempt finds out who holds the lock.
+      if (remaining() === 0 && !endsHere) throw error;
+    }
+    await sleep(Math.min(backoff(failures++), remaining()), signal);
+  }
+}
+
+/**
+ * Sends one request. Closing its connection frees whatever it has acquired.
+ * @param {import('./settings').Settings} settings
+ * @param {Pick<import('./exchange').Request, 'key' | 'params' | 'timeoutMs' | 'signal'>} request
+ */
+async function attempt(settings, request) {
+  const owner = `node-${pid}-${randomUUID()}`;
+  const params = { ...request.params, owner, bind: 'connection' };
+  const stream = new Exchange(settings, { ...request, params, method: 'POST', route: 'locks', stream: true });
+  try {
+    const sentAt = now();
+    const status = await stream.send();
+    const events = stream.events();
+    const { value: first } = await events.next();
+    if (status !== 201 || !first || !['held', 'at_risk'].includes(first.name)) {
+      throw stream.explain('the stream did not start with a grant');
+    }
+    stream.detach();
+
+    const validity = await measure(settings, first.data, sentAt, request.signal);
+    throwIfAborted(request.signal);
+    if (now() >= validity.deadline) throw new NoResponseError({ title: 'the grant expired before it could be used' });
+    return new Grant(stream, events, first.data, validity, request.signal);
+  } catch (error) {
+    stream.close();
+    throw error;
+  }
+}
+
+/**
+ * Returns the validity of a grant that has just been read.
+ * @param {import('./settings').Settings} settings
+ * @param {import('./grant').GrantMessage} grant
+ * @param {number} sentAt
+ * @param {AbortSignal} [signal]
+ */
+async function measure(settings, grant, sentAt, signal) {
+  const validity = new Validity(grant, now());
+  if (now() - sentAt <= PROMPT_RESPONSE_MS) return validity;
+
+  // Either the request has waited, or the response is old. A second request shows which.
+  const params = { fencing_token: grant.fencing_token };
+  const timeoutMs = Math.min(grant.valid_for_ms, MEASUREMENT_TIMEOUT_MS);
+  try {
+    const current = await call(settings, { method: 'GET', route: 'locks', key: grant.key, params, timeoutMs, signal });
+    validity.observe(current, now());
+  } catch {
+    validity.observe(grant, sentAt); // assume the oldest possible response
+  }
+  return validity;
+}
+
+module.exports = { acquire };

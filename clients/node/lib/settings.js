@@ -1,0 +1,71 @@
+'use strict';
+
+const { readFileSync } = require('node:fs');
+const process = require('node:process');
+
+const { InvalidRequestError, UnavailableError } = require('./errors');
+
+const DEFAULT_URL = 'http://127.0.0.1:5625';
+
+/**
+ * @typedef {object} Settings
+ * @property {string} url
+ * @property {object} address the options of http.request that select the sidecar
+ * @property {() => string} token returns the API token, or '' if there is none
+ */
+
+/**
+ * @param {import('..').ClientOptions} options
+ * @returns {Settings}
+ */
+function loadSettings({ url, token }) {
+  const target = url || process.env.LOCKSIDECAR_URL || DEFAULT_URL;
+  const tokenFile = process.env.LOCKSIDECAR_API_TOKEN_FILE;
+  return {
+    url: target,
+    address: parseAddress(target),
+    token: () => {
+      if (token) return checkToken(token);
+      return tokenFile ? checkToken(readToken(tokenFile)) : '';
+    },
+  };
+}
+
+/** @param {string} url */
+function parseAddress(url) {
+  const tcp = /^http:\/\/(?:\[([\da-f:.]+)\]|([\w.-]+))(?::(\d{1,5}))?\/?$/i.exec(url);
+  if (tcp && Number(tcp[3] || 80) <= 65535) return { host: tcp[1] || tcp[2], port: Number(tcp[3] || 80) };
+
+  const unix = /^unix:\/\/(\/[^?#]*[^?#/])$/.exec(url);
+  if (unix) return { host: 'localhost', socketPath: decodeURIComponent(unix[1]) };
+
+  // The URL is not quoted, because it may contain a password.
+  throw new InvalidRequestError({ title: 'invalid sidecar URL', detail: 'use http://host:port or unix:///path' });
+}
+
+/**
+ * The file is read for each request, so that the token can be rotated.
+ * @param {string} file
+ */
+function readToken(file) {
+  /** @type {Uint8Array} */
+  let bytes;
+  try {
+    bytes = readFileSync(file);
+  } catch (error) {
+    throw new UnavailableError({ title: 'cannot read the API token', detail: String(error) });
+  }
+
+  let encoding = 'utf-8';
+  if (bytes[0] === 0xff && bytes[1] === 0xfe) encoding = 'utf-16le';
+  if (bytes[0] === 0xfe && bytes[1] === 0xff) encoding = 'utf-16be';
+  return new TextDecoder(encoding).decode(bytes).replace(/[\r\n]\s*$/, ''); // decode drops the BOM
+}
+
+/** @param {string} token */
+function checkToken(token) {
+  if (/^[ -~]+$/.test(token)) return token;
+  throw new UnavailableError({ title: 'invalid API token', detail: 'it must be one line of ASCII text' });
+}
+
+module.exports = { loadSettings };

@@ -1,0 +1,43 @@
+'use strict';
+
+/** The clocks may drift apart by 0.1 %, which is twice the largest correction of NTP. */
+const MAX_DRIFT = 0.001;
+const MAX_MARGIN_MS = 500;
+
+/** @typedef {{ valid_for_ms: number, valid_until_boottime_ms: number }} Message */
+
+/**
+ * Converts the sidecar's deadlines to this process's clock.
+ *
+ * Each message gives an upper bound for the offset between the clocks, which is too high by
+ * the message's delay. The lowest bound applies, so a late message cannot extend the lock.
+ */
+class Validity {
+  /**
+   * @param {Message} grant
+   * @param {number} readAt
+   */
+  constructor(grant, readAt) {
+    this.margin = Math.min(MAX_MARGIN_MS, grant.valid_for_ms / 10);
+    this.offset = Infinity;
+    this.measuredAt = readAt;
+    /** When the work must be told to stop: shortly before the validity ends. */
+    this.deadline = 0;
+    this.observe(grant, readAt);
+  }
+
+  /**
+   * @param {Message} message
+   * @param {number} readAt
+   */
+  observe({ valid_for_ms: validFor, valid_until_boottime_ms: validUntil }, readAt) {
+    if (!Number.isFinite(validFor) || !Number.isFinite(validUntil)) return;
+
+    const drift = Math.abs(readAt - this.measuredAt) * MAX_DRIFT;
+    this.offset = Math.min(readAt - (validUntil - validFor), this.offset + drift);
+    this.measuredAt = readAt;
+    this.deadline = validUntil + this.offset - this.margin;
+  }
+}
+
+module.exports = { Validity };

@@ -1,0 +1,25 @@
+// The parts of Node.js that the client uses, so that the check does not need @types/node.
+declare module 'node:crypto' {
+  export function randomUUID(): string;
+}
+declare module 'node:fs' {
+  export function readFileSync(path: string): Uint8Array;
+}
+declare module 'node:http' {
+  export class Agent {
+    constructor(options: object);
+  }
+  export function request(options: object, callback: (response: unknown) => void): any;
+}
+declare module 'node:perf_hooks' {
+  export const performance: { now(): number };
+}
+declare module 'node:process' {
+  export const env: Record<string, string | undefined>;
+  export const pid: number;
+}
+declare module 'node:timers' {
+  export function setTimeout(callback: () => void, ms: number): object;
+  export function clearTimeout(timer: object): void;
+  export function setImmediate(callback: () => void): object;
+}
