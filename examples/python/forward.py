@@ -6,73 +6,38 @@ Usage: forward.py HOST PORT
 HOST is the address at which the other replicas reach this one, such as the pod IP.
 """
 
-import json
-import os
 import sys
 import threading
-import time
-from collections.abc import Iterator
 from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from urllib.parse import urlencode
 from urllib.request import ProxyHandler, Request, build_opener
 
-SIDECAR = os.environ.get("LOCKSIDECAR_URL", "http://localhost:5625")
+import locksidecar
+
 KEY = "leader/shop"
 
+locks = locksidecar.Client()
 urlopen = build_opener(ProxyHandler({})).open  # ignores http_proxy
-
-
-def events(request: Request, timeout: float) -> Iterator[dict]:
-    """Yields the data of each event, and {} whenever the stream ends. Reconnects forever."""
-    while True:
-        try:
-            with urlopen(request, timeout=timeout) as stream:
-                for line in stream:
-                    if line.startswith(b"data: "):
-                        yield json.loads(line.removeprefix(b"data: "))
-        except (OSError, HTTPException) as error:
-            print("retrying:", error, file=sys.stderr)
-        yield {}
-        time.sleep(1)
-
-
-def now_ms() -> float:
-    return time.clock_gettime(time.CLOCK_BOOTTIME) * 1000
-
-
-def valid_until_ms(fencing_token: int) -> float:
-    """Returns the end of a grant's validity, or 0. It counts from before a request,
-    because an event may have been delayed, and the sidecar may have another clock."""
-    sent = now_ms()
-    try:
-        with urlopen(f"{SIDECAR}/locks/{KEY}?fencing_token={fencing_token}", timeout=5) as response:
-            return sent + json.load(response)["valid_for_ms"]
-    except (OSError, HTTPException):
-        return 0
 
 
 class Replica(ThreadingHTTPServer):
     leader = ""  # the leader's address; advisory
-    leads_until_ms = 0.0  # on CLOCK_BOOTTIME
+    lock: locksidecar.Lock | None = None
 
     @property
     def address(self) -> str:
-        return "%s:%d" % self.server_address
+        return f"{self.server_address[0]!s}:{self.server_address[1]}"
 
     def leads(self) -> bool:
-        return now_ms() < self.leads_until_ms
+        return self.lock is not None and self.lock.held()
 
-    def campaign(self) -> None:
-        form = urlencode({"bind": "connection", "ttl": "10s", "wait": "1h", "note": self.address})
-        for event in events(Request(f"{SIDECAR}/locks/{KEY}", form.encode()), timeout=3610):
-            held = "state" in event  # not in "lost" and "released"
-            self.leads_until_ms = valid_until_ms(event["fencing_token"]) if held else 0
+    def lead(self, lock: locksidecar.Lock) -> None:
+        self.lock = lock
+        lock.lost.wait()
 
     def watch(self) -> None:
-        request = Request(f"{SIDECAR}/holders/{KEY}", headers={"Accept": "text/event-stream"})
-        for event in events(request, timeout=30):
-            self.leader = event["holders"][0]["note"] if event.get("holders") else ""
+        for state in locks.watch(KEY):
+            self.leader = state.holders[0].note if state.holders else ""
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -103,7 +68,7 @@ class Handler(BaseHTTPRequestHandler):
 
 if __name__ == "__main__":
     replica = Replica((sys.argv[1], int(sys.argv[2])), Handler)
-    threading.Thread(target=replica.campaign, daemon=True).start()
+    threading.Thread(target=replica.serve_forever, daemon=True).start()
     threading.Thread(target=replica.watch, daemon=True).start()
     print("listening on", replica.address, flush=True)
-    replica.serve_forever()
+    locks.lead(KEY, replica.lead, note=replica.address)

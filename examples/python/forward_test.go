@@ -1,4 +1,4 @@
-package examples
+package python
 
 import (
 	"io"
@@ -16,7 +16,7 @@ func TestFollowersForwardToTheLeader(t *testing.T) {
 
 	startReplica := func() (replica, sidecar *sidecartest.Process, address string) {
 		sidecar = sidecartest.Start(t, "REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr())
-		replica = start(t, sidecar, "python3", "python/forward.py", "127.0.0.1", "0")
+		replica = start(t, sidecar, "forward.py", "127.0.0.1", "0")
 		return replica, sidecar, strings.Fields(replica.Await("listening on"))[2]
 	}
 	awaitServedBy := func(address, leader string) {

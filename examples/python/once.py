@@ -1,0 +1,21 @@
+#!/usr/bin/env python3
+"""Sends the invoice for an order once, however many pods are asked to.
+
+Usage: once.py ORDER
+"""
+
+import sys
+
+import locksidecar
+
+
+def main(order: str) -> None:
+    def send_invoice(lock: locksidecar.Lock) -> None:
+        print("sent the invoice for", order)
+
+    if not locksidecar.Client().once("invoice", order, send_invoice, wait=30):
+        print("already done")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
