@@ -35,16 +35,44 @@ func TestReleaseArtifacts(t *testing.T) {
 		t.Skip("compiles Helm and needs a git clone; run make test-release")
 	}
 
-	dir := t.TempDir()
+	r := release{dir: t.TempDir(), version: declaredVersion(t)}
 	secondDir := t.TempDir()
-	run(t, "../tools/release", dir, "v1.2.3", "abc")
-	run(t, "../tools/release", secondDir, "v1.2.3", "abc")
-	t.Log(run(t, "diff", "-r", dir, secondDir)) // fails unless the build is reproducible
-	file := func(name string) string { return filepath.Join(dir, name) }
-	sums := run(t, "sh", "-c", "cd "+dir+" && sha256sum --check --strict SHA256SUMS")
+	run(t, "../tools/release", r.dir, r.tag(), "abc")
+	run(t, "../tools/release", secondDir, r.tag(), "abc")
+	run(t, "diff", "-r", r.dir, secondDir) // fails unless the build is reproducible
 
+	t.Run("checksums", r.testChecksums)
+	t.Run("bills of materials", r.testBillsOfMaterials)
+	t.Run("charts", r.testCharts)
+	t.Run("image", r.testImage)
+	t.Run("install", r.testInstall)
+}
+
+// release is a directory of artifacts.
+type release struct {
+	dir     string
+	version string
+}
+
+func (r release) tag() string { return "v" + r.version }
+
+// file returns the path of an artifact, with the version in place of VERSION.
+func (r release) file(name string) string {
+	return filepath.Join(r.dir, strings.ReplaceAll(name, "VERSION", r.version))
+}
+
+func (r release) testChecksums(t *testing.T) {
+	sums := run(t, "sh", "-c", "cd "+r.dir+" && sha256sum --check --strict SHA256SUMS")
+	for _, entry := range must(os.ReadDir(r.dir)) {
+		if name := entry.Name(); name != "SHA256SUMS" && !strings.Contains(sums, name+": ") {
+			t.Errorf("SHA256SUMS has no entry for %s", name)
+		}
+	}
+}
+
+func (r release) testBillsOfMaterials(t *testing.T) {
 	for _, architecture := range []string{"amd64", "arm64"} {
-		sbom, err := os.ReadFile(file("locksidecar-linux-" + architecture + ".cdx.json"))
+		sbom, err := os.ReadFile(r.file("locksidecar-linux-" + architecture + ".cdx.json"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,26 +82,30 @@ func TestReleaseArtifacts(t *testing.T) {
 			}
 		}
 	}
+}
 
+func (r release) testCharts(t *testing.T) {
 	for chart, wantFile := range map[string]string{"locksidecar": "locksidecar/charts/locksidecar-lib/Chart.yaml", "locksidecar-lib": "locksidecar-lib/values.yaml"} {
-		name := chart + "-1.2.3.tgz"
-		metadata := run(t, "tar", "-xzOf", file(name), chart+"/Chart.yaml")
-		if files := run(t, "tar", "-tzf", file(name)); !strings.Contains(files, wantFile) || !strings.Contains(sums, name) ||
-			!strings.Contains(metadata, "\nversion: 1.2.3\n") || !strings.Contains(metadata, "appVersion: v1.2.3\n") { // appVersion is the image tag
-			t.Errorf("%s: got files\n%s\nand Chart.yaml\n%s\nwant %s, version 1.2.3 and an entry in SHA256SUMS", name, files, metadata, wantFile)
+		path := r.file(chart + "-VERSION.tgz")
+		metadata := run(t, "tar", "-xzOf", path, chart+"/Chart.yaml")
+		if files := run(t, "tar", "-tzf", path); !strings.Contains(files, wantFile) ||
+			!strings.Contains(metadata, "\nversion: "+r.version+"\n") || !strings.Contains(metadata, "appVersion: "+r.tag()+"\n") { // appVersion is the image tag
+			t.Errorf("%s: got files\n%s\nand Chart.yaml\n%s\nwant %s and version %s", chart, files, metadata, wantFile, r.version)
 		}
 	}
+}
 
+func (r release) testImage(t *testing.T) {
 	unpacked := t.TempDir()
-	run(t, "tar", "-xzf", file("locksidecar-image-v1.2.3.tar.gz"), "-C", unpacked)
+	run(t, "tar", "-xzf", r.file("locksidecar-image-vVERSION.tar.gz"), "-C", unpacked)
 	top := must(layout.ImageIndexFromPath(unpacked))
 	if err := validate.Index(top); err != nil {
 		t.Error(err)
 	}
 
 	manifests := must(top.IndexManifest()).Manifests
-	if len(manifests) != 1 || manifests[0].Annotations["org.opencontainers.image.ref.name"] != "v1.2.3" {
-		t.Fatalf("the layout has %+v, want one index that is named v1.2.3", manifests)
+	if len(manifests) != 1 || manifests[0].Annotations["org.opencontainers.image.ref.name"] != r.tag() {
+		t.Fatalf("the layout has %+v, want one index that is named %s", manifests, r.tag())
 	}
 
 	index := must(top.ImageIndex(manifests[0].Digest))

@@ -59,7 +59,7 @@ jobs:
             skopeo copy --all "oci:$RUNNER_TEMP/image:$GITHUB_REF_NAME" "docker://ghcr.io/$GITHUB_REPOSITORY:$tag"
           done
           echo "$GITHUB_TOKEN" | helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
-          for chart in dist/*.tgz; do
+          for chart in dist/locksidecar{,-lib}-"${GITHUB_REF_NAME#v}".tgz; do
             helm push "$chart" "oci://ghcr.io/$GITHUB_REPOSITORY_OWNER/charts"
           done
       - name: publish the release
