@@ -1,0 +1,143 @@
+package postgres
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// The SQLSTATE codes and classes that need their own treatment.
+const (
+	classConnection    = "08" // also all errors of PgBouncer
+	classAuthorization = "28"
+	classShutdown      = "57P"
+
+	codeNotSupported       = "0A000"
+	codeReadOnly           = "25006"
+	codeUnknownDatabase    = "3D000"
+	codeUnknownSchema      = "3F000"
+	codeSerialization      = "40001"
+	codeNoPrivilege        = "42501"
+	codeUnknownFunction    = "42883"
+	codeUnknownTable       = "42P01"
+	codeDiskFull           = "53100"
+	codeOutOfMemory        = "53200"
+	codeTooManyConnections = "53300"
+	codeLockTimeout        = "55P03"
+	codeCanceled           = "57014"
+)
+
+var (
+	errReadOnly = refusal(store.ReasonUnavailable, "the server is a standby or read-only; the URL must lead to the primary", nil)
+
+	errUnconfirmed = &store.Error{Reason: store.ReasonNotReplicated, Err: store.Public("no synchronous standby confirmed the commit")}
+)
+
+// refusal returns the error of a request that certainly had no effect. Clients see only the
+// message. The cause may be nil.
+func refusal(reason store.Reason, message string, cause error) *store.Error {
+	var err error = store.Public(message)
+	if cause != nil {
+		err = fmt.Errorf("%w: %w", err, cause)
+	}
+	return &store.Error{Reason: reason, Certain: true, Err: err}
+}
+
+// connectError classifies the failure to get a connection. No request was sent.
+func connectError(err error) *store.Error {
+	if known := explain(err); known != nil {
+		return known
+	}
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		return refusal(store.ReasonUnavailable, "the server's certificate cannot be verified; check sslrootcert and the host name", err)
+	}
+
+	reason := store.ReasonUnavailable
+	if _, attempted := errors.AsType[*pgconn.ConnectError](err); !attempted && isTimeout(err) {
+		reason = store.ReasonTimeout
+	}
+	return &store.Error{Reason: reason, Certain: true, Err: err}
+}
+
+// requestError classifies the failure of a request that may have been sent.
+func requestError(err error) *store.Error {
+	server, fromServer := errors.AsType[*pgconn.PgError](err)
+	switch {
+	case isTimeout(err):
+		return &store.Error{Reason: store.ReasonTimeout, Err: err}
+	case fromServer && !rolledBack(server):
+		return &store.Error{Reason: store.ReasonBroken, Err: err}
+	}
+
+	if known := explain(err); known != nil {
+		return known
+	}
+	if fromServer {
+		return &store.Error{Reason: store.ReasonFailed, Certain: true, Err: err}
+	}
+	return &store.Error{Reason: store.ReasonBroken, Err: err}
+}
+
+// rolledBack reports whether an error proves that the statement had no effect. A server that
+// shuts down, or a pooler that loses its server, can report that after the commit.
+func rolledBack(err *pgconn.PgError) bool {
+	return err.SeverityUnlocalized == "ERROR" && !strings.HasPrefix(err.Code, classConnection) && !strings.HasPrefix(err.Code, classShutdown)
+}
+
+// explain describes a refusal that an operator can resolve. It returns nil for other errors.
+func explain(err error) *store.Error {
+	if known, ok := errors.AsType[*store.Error](err); ok {
+		return &store.Error{Reason: known.Reason, Certain: true, Err: withoutReason(err, known)}
+	}
+	server, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
+		return nil
+	}
+
+	switch code := server.Code; {
+	case strings.HasPrefix(code, classAuthorization), strings.HasSuffix(server.Message, "authentication failed"):
+		return refusal(store.ReasonAuthFailed, "PostgreSQL rejected the user, password or client address", err)
+	case code == codeNoPrivilege:
+		return refusal(store.ReasonAuthFailed, "the role lacks a privilege; have an administrator run the SQL that `locksidecar schema` prints", err)
+	case code == codeUnknownDatabase:
+		return refusal(store.ReasonUnavailable, "the database does not exist", err)
+	case isSchemaMissing(err):
+		return refusal(store.ReasonUnavailable, "a table or function of the schema is missing", err)
+	case code == codeReadOnly:
+		return errReadOnly
+	case code == codeTooManyConnections:
+		return refusal(store.ReasonBusy, "PostgreSQL has no free connection; raise its limit, or use a pooler", err)
+	case code == codeDiskFull, code == codeOutOfMemory:
+		return refusal(store.ReasonWriteRefused, "PostgreSQL is out of disk space or memory", err)
+	case code == codeSerialization, code == codeLockTimeout, code == codeCanceled:
+		return &store.Error{Reason: store.ReasonBusy, Certain: true, Err: err}
+	}
+	return nil
+}
+
+// withoutReason returns the cause of known, unless err has more to say, as about other hosts.
+func withoutReason(err error, known *store.Error) error {
+	if err == error(known) {
+		return known.Err
+	}
+	return err
+}
+
+func isSchemaMissing(err error) bool {
+	return hasCode(err, codeUnknownSchema) || hasCode(err, codeUnknownTable) || hasCode(err, codeUnknownFunction)
+}
+
+func hasCode(err error, code string) bool {
+	server, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && server.Code == code
+}
+
+func isTimeout(err error) bool {
+	return pgconn.Timeout(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}

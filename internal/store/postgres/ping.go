@@ -1,0 +1,54 @@
+package postgres
+
+import (
+	"context"
+	"crypto/rand"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/locksidecar/locksidecar/internal/store/record"
+)
+
+// Ping implements [record.Backend]. It writes only until a write has succeeded on the current
+// server, so that idle sidecars cause no commits.
+func (b *backend) Ping(ctx context.Context) (clock record.Reading, err error) {
+	err = b.pool.read(ctx, func(conn *pgx.Conn) (err error) {
+		if clock, err = b.checkServer(ctx, conn); err != nil || b.writable.Load() {
+			return err
+		}
+
+		key := "\tprobe " + rand.Text()[:10] // no lock's key has a control character
+		_, err = conn.Exec(ctx, b.statements.probe, b.prefix, key)
+		return err
+	})
+	b.writable.Store(err == nil)
+	return clock, err
+}
+
+// setUpConnection precedes the first request of each connection.
+func (b *backend) setUpConnection(ctx context.Context, conn *pgx.Conn) error {
+	if err := b.schema.ensure(ctx, conn); err != nil {
+		return err
+	}
+	_, err := b.checkServer(ctx, conn)
+	return err
+}
+
+// checkServer fails unless the server is a primary with a schema of the right version. It
+// also detects a restart or failover.
+func (b *backend) checkServer(ctx context.Context, conn *pgx.Conn) (record.Reading, error) {
+	var now, start int64
+	var supported bool
+	if err := scanFromPrimary(conn.QueryRow(ctx, b.statements.ping), &now, &start, &supported); err != nil {
+		return record.Reading{}, err
+	}
+	if !supported {
+		return record.Reading{}, errSchemaVersion
+	}
+
+	if previous := b.serverStart.Swap(start); previous != start && previous != 0 {
+		b.writable.Store(false)
+		b.revalidate("PostgreSQL restarted or failed over")
+	}
+	return reading(now), nil
+}

@@ -1,0 +1,126 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// setupTimeout bounds the preparation of a new connection, which continues when the request
+// that needed it has given up.
+const setupTimeout = 10 * time.Second
+
+// unconfirmedKey marks a connection's CustomData when the server has stopped waiting for a
+// synchronous standby. The statement then succeeds, although a failover can lose its commit.
+const unconfirmedKey = "unconfirmed"
+
+// pool has the connections for requests. It converts errors to those of the store contract.
+type pool struct {
+	connector *connector
+	conns     *pgxpool.Pool
+}
+
+// newPool returns a pool that runs setup on each new connection. It does not connect.
+func newPool(c *connector, setup func(context.Context, *pgx.Conn) error) (*pool, error) {
+	config, err := c.config()
+	if err != nil {
+		return nil, err
+	}
+
+	config.BeforeConnect = func(_ context.Context, conn *pgx.ConnConfig) error {
+		current, err := c.config()
+		if err != nil {
+			return err
+		}
+		*conn = *current.ConnConfig
+		conn.OnNotice = noteUnconfirmedCommit
+		conn.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) {} // a pooler delivers those of other clients
+		return nil
+	}
+	config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+		defer cancel()
+		return setup(ctx, conn)
+	}
+	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false } // it would double most requests
+
+	conns, err := pgxpool.NewWithConfig(context.Background(), config)
+	return &pool{connector: c, conns: conns}, err
+}
+
+func noteUnconfirmedCommit(conn *pgconn.PgConn, notice *pgconn.Notice) {
+	if notice.Routine == "SyncRepWaitForLSN" && notice.SeverityUnlocalized == "WARNING" {
+		conn.CustomData()[unconfirmedKey] = true
+	}
+}
+
+// write runs a request that may change data, once.
+func (p *pool) write(ctx context.Context, request func(*pgx.Conn) error) error {
+	if failure := p.run(ctx, request); failure != nil {
+		return failure
+	}
+	return nil
+}
+
+// read runs a request that changes no data. It tries again if the connection was broken, as
+// an idle one is after a restart, or if the role's default isolation level caused a conflict.
+func (p *pool) read(ctx context.Context, request func(*pgx.Conn) error) error {
+	failure := p.run(ctx, request)
+	if failure != nil && failure.Reason == store.ReasonBroken {
+		failure = p.run(ctx, request)
+	}
+	for failure != nil && hasCode(failure, codeSerialization) {
+		failure = p.run(ctx, request)
+	}
+	if failure != nil {
+		return &store.Error{Reason: failure.Reason, Certain: true, Err: failure.Err}
+	}
+	return nil
+}
+
+// responds reports whether the server answers a request.
+func (p *pool) responds(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, store.MaxRequestTimeout)
+	defer cancel()
+	return p.read(ctx, func(conn *pgx.Conn) error { return conn.Ping(ctx) }) == nil
+}
+
+func (p *pool) run(ctx context.Context, request func(*pgx.Conn) error) *store.Error {
+	pooled, err := p.conns.Acquire(ctx)
+	if err != nil {
+		return connectError(err)
+	}
+	defer release(pooled)
+
+	conn := pooled.Conn()
+	clear(conn.PgConn().CustomData())
+	err = request(conn)
+	if conn.PgConn().CustomData()[unconfirmedKey] != nil {
+		return errUnconfirmed
+	}
+	if err == nil {
+		return nil
+	}
+
+	failure := requestError(err)
+	if failure.Reason == store.ReasonBroken || errors.Is(failure, errReadOnly.Err) || isSchemaMissing(err) {
+		p.conns.Reset() // new connections find the primary, and create the schema
+	}
+	return failure
+}
+
+// release returns a connection to the pool. One that has failed leaves the pool at once: it
+// waits up to 15 s for its server to confirm the cancellation, and would delay a failover.
+func release(pooled *pgxpool.Conn) {
+	if pooled.Conn().IsClosed() {
+		pooled.Hijack()
+		return
+	}
+	pooled.Release()
+}

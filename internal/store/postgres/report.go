@@ -1,0 +1,59 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
+)
+
+// reportSQL needs no privilege. Logical replication has no standby that could be promoted.
+const reportSQL = `SELECT ` + readOnlySQL + `, current_setting('server_version'), current_database(),
+	current_setting('fsync')::boolean, current_setting('synchronous_standby_names') <> '',
+	(SELECT count(*) FROM pg_stat_replication AS sender WHERE NOT EXISTS (
+		SELECT FROM pg_replication_slots WHERE active_pid = sender.pid AND slot_type = 'logical'))`
+
+// serverFacts is the result of reportSQL.
+type serverFacts struct {
+	version, database string
+	fsync             bool
+	waitsForStandby   bool
+	standbys          int
+}
+
+// Report implements [diagnosis.Reporter].
+func (b *backend) Report(ctx context.Context) (diagnosis.Report, error) {
+	var f serverFacts
+	err := b.pool.read(ctx, func(conn *pgx.Conn) error {
+		return scanFromPrimary(conn.QueryRow(ctx, reportSQL), &f.version, &f.database, &f.fsync, &f.waitsForStandby, &f.standbys)
+	})
+	if err != nil {
+		return diagnosis.Report{}, err
+	}
+
+	details := []any{"version", f.version, "database", f.database, "schema", string(b.schema), "replicas", f.standbys}
+	report := diagnosis.Report{Servers: []diagnosis.Server{{Details: details}}, Warnings: f.warnings()}
+	if b.listener.isPolling() {
+		report.Warnings = append(report.Warnings, diagnosis.Warning{Check: diagnosis.CheckNotifications, Message: pollingWarning})
+	}
+	return report, nil
+}
+
+func (f serverFacts) warnings() (warnings []diagnosis.Warning) {
+	if !f.fsync {
+		warnings = append(warnings, diagnosis.Warning{
+			Check:   diagnosis.CheckPersistence,
+			Message: "fsync is off, so a crash of the server's machine can lose held locks; set fsync = on",
+			Unsafe:  true,
+		})
+	}
+	if f.standbys > 0 && !f.waitsForStandby {
+		warnings = append(warnings, diagnosis.Warning{
+			Check:   diagnosis.CheckReplicas,
+			Message: "replication is asynchronous, so a failover can lose held locks; set synchronous_standby_names, and promote only a synchronous standby",
+			Unsafe:  true,
+		})
+	}
+	return warnings
+}

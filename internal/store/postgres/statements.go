@@ -1,0 +1,41 @@
+package postgres
+
+// Expressions that several statements use. Times are read as microseconds, because the text
+// of a timestamp depends on the role's DateStyle.
+const (
+	clockSQL       = `(extract(epoch FROM clock_timestamp()) * 1000000)::bigint`
+	serverStartSQL = `(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint`
+
+	// A standby's transactions are always read-only. Every read checks this, because a pooler
+	// can send it to another server than the previous request.
+	readOnlySQL = `current_setting('transaction_read_only')::boolean`
+)
+
+// statements has the SQL of the requests. The schema's name is its only variable part.
+type statements struct {
+	load, swap, list, listUnused, ping, probe string
+}
+
+func newStatements(s schema) statements {
+	return statements{
+		load: s.expand(`SELECT ` + readOnlySQL + `, ` + clockSQL + `, coalesce(version, 0), record
+			FROM (SELECT) AS one LEFT JOIN {{schema}}.lock_records ON prefix = $1 AND key = $2`),
+
+		swap: s.expand(`SELECT ` + clockSQL + `, coalesce(new_version, 0), guarded_tokens
+			FROM {{schema}}.lock_swap($1, $2, $3, $4, $5, $6, $7, $8, $9)`),
+
+		list: s.expand(`SELECT ` + readOnlySQL + `, key, version, record FROM {{schema}}.lock_records
+			WHERE prefix = $1 AND key > $2 ORDER BY key LIMIT $3`),
+
+		listUnused: s.expand(`SELECT ` + readOnlySQL + `, key, version, record FROM {{schema}}.lock_records
+			WHERE prefix = $1 AND keep_hour <= $2 AND keep_until < $2 LIMIT $3`),
+
+		ping: s.expand(`SELECT ` + readOnlySQL + `, ` + clockSQL + `, ` + serverStartSQL + `,
+			EXISTS (SELECT FROM {{schema}}.lock_schema WHERE version = {{version}})`),
+
+		// The probe creates a record with a grant, and deletes both in the same transaction.
+		probe: s.expand(`SELECT deleted.new_version
+			FROM {{schema}}.lock_swap($1, $2, 0, '', now(), '{1}', ARRAY[now()], '{}', '{}') AS created,
+			{{schema}}.lock_swap($1, $2, created.new_version, NULL, NULL, '{}', '{}', '{}', '{}') AS deleted`),
+	}
+}

@@ -1,0 +1,97 @@
+// Package postgres is the backend of the record engine for PostgreSQL.
+//
+// A key is one row of lock_records, and each of its grants is one row of lock_grants, which
+// an application's transaction locks through the guard function. See schema.sql.
+//
+// Every request is one statement without session state, so it works through a transaction
+// pooler, and a paused sidecar holds no row lock. Only LISTEN needs a session.
+package postgres
+
+import (
+	"cmp"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
+	"github.com/locksidecar/locksidecar/internal/store/record"
+)
+
+// Config describes a store. Its functions are called for each new connection.
+type Config struct {
+	URL       func() (string, error) // a libpq URL that names a user, a host and a database
+	ListenURL func() (string, error) // bypasses a pooler for LISTEN; nil means URL
+	Password  func() (string, error) // replaces the password of both URLs, unless it is nil
+
+	Schema    string // the default is DefaultSchema
+	KeyPrefix string
+	Holder    string       // the label in this process's tokens
+	Log       *slog.Logger // the default discards
+}
+
+// Open returns a store. It checks the configuration, but sends no request.
+func Open(c Config) (*record.Store, error) {
+	b, err := newBackend(c)
+	if err != nil {
+		return nil, err
+	}
+	return b.newStore(record.Config{Holder: c.Holder, Log: c.Log}), nil
+}
+
+// backend implements [record.Backend].
+type backend struct {
+	schema     schema
+	prefix     string
+	statements statements
+	pool       *pool
+	listener   *listener
+
+	revalidate  func(reason string)
+	serverStart atomic.Int64 // identifies the server process that last responded
+	writable    atomic.Bool  // the last write on that server succeeded
+}
+
+var (
+	_ record.Backend     = (*backend)(nil)
+	_ diagnosis.Reporter = (*backend)(nil)
+)
+
+func newBackend(c Config) (*backend, error) {
+	name := cmp.Or(c.Schema, DefaultSchema)
+	if err := CheckSchemaName(name); err != nil {
+		return nil, err
+	}
+
+	requests := &connector{setting: "LOCKSIDECAR_POSTGRES_URL", url: c.URL, password: c.Password}
+	notifications := requests
+	if c.ListenURL != nil {
+		notifications = &connector{setting: "LOCKSIDECAR_POSTGRES_LISTEN_URL", url: c.ListenURL, password: c.Password}
+		if _, err := notifications.config(); err != nil {
+			return nil, err
+		}
+	}
+
+	b := &backend{schema: schema(name), prefix: c.KeyPrefix, statements: newStatements(schema(name)), revalidate: func(string) {}}
+	var err error
+	if b.pool, err = newPool(requests, b.setUpConnection); err != nil {
+		return nil, err
+	}
+	b.listener = newListener(notifications, b.pool, cmp.Or(c.Log, slog.New(slog.DiscardHandler)))
+	return b, nil
+}
+
+// newStore completes c, and starts the engine on the backend.
+func (b *backend) newStore(c record.Config) *record.Store {
+	c.Backend = b
+	c.Guards = true
+	c.SendsNotifications = true
+
+	s := record.New(c)
+	b.revalidate = s.Revalidate
+	return s
+}
+
+// Close implements [record.Backend].
+func (b *backend) Close() {
+	b.listener.close()
+	b.pool.conns.Close()
+}

@@ -1,0 +1,104 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/store/record"
+)
+
+// change has the arguments of the function lock_swap. Its slices are never nil, which would
+// be sent as NULL.
+type change struct {
+	old       record.Snapshot
+	data      *string // nil deletes the record
+	keepUntil time.Time
+
+	currentTokens []int64
+	expiries      []time.Time
+	endedTokens   []int64
+	channels      []string
+
+	unguarded []store.Fence // the grants that the engine knows this change to forget
+}
+
+func newChange(old record.Snapshot) change {
+	return change{old: old, currentTokens: []int64{}, expiries: []time.Time{}, endedTokens: []int64{}, channels: []string{}}
+}
+
+// Swap implements [record.Backend].
+func (b *backend) Swap(ctx context.Context, w record.Write) (record.Snapshot, error) {
+	c := newChange(w.Old)
+	c.data = new(string(record.Encode(w.New)))
+	c.keepUntil = w.KeepUntil
+	c.unguarded = w.Unguarded
+
+	for _, grant := range w.Grants {
+		if grant.Until.IsZero() {
+			c.endedTokens = append(c.endedTokens, int64(grant.Fence))
+			continue
+		}
+		c.currentTokens = append(c.currentTokens, int64(grant.Fence))
+		c.expiries = append(c.expiries, grant.Until)
+	}
+
+	for _, process := range w.NotifyProcesses {
+		c.channels = append(c.channels, b.channel(record.Filter{Process: process}))
+	}
+	if w.NotifyWatchers {
+		c.channels = append(c.channels, b.channel(record.Filter{Key: w.Old.Key}))
+	}
+
+	version, clock, err := b.apply(ctx, c)
+	if err != nil {
+		return record.Snapshot{}, err
+	}
+	return record.Snapshot{Record: *w.New, Version: version, Clock: clock}, nil
+}
+
+// Delete implements [record.Backend].
+func (b *backend) Delete(ctx context.Context, old record.Snapshot) error {
+	_, _, err := b.apply(ctx, newChange(old))
+	return err
+}
+
+func (b *backend) apply(ctx context.Context, c change) (version int64, clock record.Reading, err error) {
+	var now int64
+	var guarded []int64
+	err = b.pool.write(ctx, func(conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, b.statements.swap, b.prefix, string(c.old.Key), c.old.Version, c.data, c.keepUntil,
+			c.currentTokens, c.expiries, c.endedTokens, c.channels).Scan(&now, &version, &guarded)
+	})
+
+	switch {
+	case hasCode(err, codeSerialization): // the role's default isolation level is above READ COMMITTED
+		return 0, clock, record.ErrConflict
+	case err != nil:
+		b.writable.Store(false)
+		return 0, clock, err
+	case len(guarded) > 0:
+		return 0, clock, c.guardedError(guarded)
+	case version == 0:
+		return 0, clock, record.ErrConflict
+	}
+
+	b.writable.Store(true)
+	return version, reading(now), nil
+}
+
+// guardedError describes the refusal of a change. lock_swap protects every stored grant, even
+// one that the engine cannot know because someone has deleted its record.
+func (c change) guardedError(tokens []int64) error {
+	err := new(record.GuardedError)
+	for _, token := range tokens {
+		if c.data != nil && !slices.Contains(c.unguarded, store.Fence(token)) {
+			return refusal(store.ReasonBusy, "an open transaction guards a grant whose record was deleted", nil)
+		}
+		err.Fences = append(err.Fences, store.Fence(token))
+	}
+	return err
+}
