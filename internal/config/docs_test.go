@@ -15,14 +15,17 @@ const pageIntro = `<!-- Generated from internal/config by make generate. Do not 
 
 # Configuration
 
-locksidecar is configured with environment variables. **Every name starts with ~LOCKSIDECAR_~.** Only the store's
-address is required:
+locksidecar is configured with environment variables. **Every name starts with ~LOCKSIDECAR_~.** Only the store
+must be given:
 
 ~~~sh
 LOCKSIDECAR_REDIS_ADDRS=redis:6379 locksidecar
+LOCKSIDECAR_STORE=kubernetes locksidecar
+LOCKSIDECAR_POSTGRES_URL=postgres://app@db/shop locksidecar
 ~~~
 
-The variables are read once, at startup. If any is invalid, locksidecar lists all errors and exits with code 2.
+The variables are read once, at startup. If any is invalid, locksidecar lists all errors and exits with code 2. A
+setting of a store other than the selected one is an error.
 
 ## Value syntax
 
@@ -49,8 +52,8 @@ const namesSection = `
 ## Unknown and unprefixed variables
 
 A likely typo of a setting's name (one or two characters differ, in one place) is an error. Any other unknown
-~LOCKSIDECAR_~ variable causes a warning. Names that end in ~_URL~ or ~_PORT~, or contain ~_SERVICE_~ or ~_PORT_~, are
-ignored, because Kubernetes sets them for a Service named locksidecar.
+~LOCKSIDECAR_~ variable causes a warning. Other names that end in ~_URL~ are left to clients. Names that end in ~_PORT~, or
+contain ~_SERVICE_~ or ~_PORT_~, are ignored, because Kubernetes sets them for a Service named locksidecar.
 
 Variables without the prefix never take effect. locksidecar warns if one of the following safety settings is present only
 without its prefix. If that variable belongs to your application, set the prefixed one explicitly to remove the warning.
@@ -60,7 +63,7 @@ without its prefix. If that variable belongs to your application, set the prefix
 const devSection = `
 ## ~locksidecar dev~
 
-~locksidecar dev~ keeps locks in memory. It ignores the Redis, Sentinel and etcd settings and
+~locksidecar dev~ keeps locks in memory. It ignores the settings of all stores and
 ~LOCKSIDECAR_STATE_DIR~, with a warning. These defaults differ:
 
 `

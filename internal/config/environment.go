@@ -16,6 +16,8 @@ package config
 //	safety            warn if only the unprefixed name is set: "always", or in a "sidecar"
 //	type, docdefault  the type and the default as shown in the documentation
 type environment struct {
+	Store variable `envconfig:"LOCKSIDECAR_STORE" oneof:"redis etcd kubernetes postgres" docdefault:"the store whose address is set" desc:"Where locks are kept: redis, etcd, kubernetes (Lease objects) or postgres. kubernetes is used only if it is named here."`
+
 	RedisMode            variable `envconfig:"LOCKSIDECAR_REDIS_MODE" default:"single" oneof:"single sentinel cluster redlock memory" safety:"always" desc:"Redis topology: single (one server), sentinel (a master monitored by Redis Sentinel), cluster (Redis Cluster), redlock (a majority of independent servers) or memory (no Redis; locks are not shared with other processes)."`
 	RedisAddrs           variable `envconfig:"LOCKSIDECAR_REDIS_ADDRS" type:"list of addresses" docdefault:"required for Redis" safety:"always" desc:"Redis addresses, as host:port, redis://host, rediss://host (TLS) or unix:///path. valkey:// and valkeys:// mean the same as redis:// and rediss://. In single mode, give one address; a URL may include the username, password and database. In sentinel mode, list all Sentinels. In cluster mode, list one or more seed nodes. In redlock mode, list all servers."`
 	RedisUsername        variable `envconfig:"LOCKSIDECAR_REDIS_USERNAME" desc:"ACL username for authentication with Redis."`
@@ -50,8 +52,18 @@ type environment struct {
 	EtcdTLSCertFile  variable `envconfig:"LOCKSIDECAR_ETCD_TLS_CERT_FILE" type:"path" desc:"PEM file with the client certificate for mutual TLS. Read for every new connection."`
 	EtcdTLSKeyFile   variable `envconfig:"LOCKSIDECAR_ETCD_TLS_KEY_FILE" type:"path" desc:"PEM file with the client's private key. Read for every new connection."`
 
+	KubernetesNamespace      variable `envconfig:"LOCKSIDECAR_KUBERNETES_NAMESPACE" docdefault:"the pod's namespace" desc:"Namespace of the Leases. Sidecars that use different namespaces do not share locks."`
+	KubernetesServer         variable `envconfig:"LOCKSIDECAR_KUBERNETES_SERVER" type:"URL" docdefault:"from $KUBERNETES_SERVICE_HOST and $KUBERNETES_SERVICE_PORT" desc:"URL of the API server, as https://host:port."`
+	KubernetesCredentialsDir variable `envconfig:"LOCKSIDECAR_KUBERNETES_CREDENTIALS_DIR" type:"path" default:"/var/run/secrets/kubernetes.io/serviceaccount" desc:"Directory with the service account's files token, ca.crt and namespace. The token and the CA can be rotated without a restart."`
+
+	PostgresURL          variable `envconfig:"LOCKSIDECAR_POSTGRES_URL" type:"secret" desc:"PostgreSQL connection URL, as postgres://user:password@host:5432/database?sslmode=verify-full. It may list several hosts. Setting this stores locks in PostgreSQL; see docs/postgres.md."`
+	PostgresURLFile      variable `envconfig:"LOCKSIDECAR_POSTGRES_URL_FILE" type:"path" desc:"File containing the PostgreSQL URL. Read for every new connection."`
+	PostgresPasswordFile variable `envconfig:"LOCKSIDECAR_POSTGRES_PASSWORD_FILE" type:"path" desc:"File containing the PostgreSQL password, which replaces one in the URLs. Read for every new connection."`
+	PostgresSchema       variable `envconfig:"LOCKSIDECAR_POSTGRES_SCHEMA" default:"locksidecar" desc:"Schema of the lock tables. Sidecars that use different schemas do not share locks."`
+	PostgresListenURL    variable `envconfig:"LOCKSIDECAR_POSTGRES_LISTEN_URL" type:"secret" docdefault:"the PostgreSQL URL" desc:"URL of a direct connection to the same database, for notifications. Set it if the PostgreSQL URL leads to a pooler in transaction mode; otherwise waiters poll."`
+
 	StoreTimeout variable `envconfig:"LOCKSIDECAR_STORE_TIMEOUT" type:"duration" min:"10ms" max:"8760h" docdefault:"a quarter of the lock's TTL, between 300ms and 3s" desc:"Timeout of one request to the store. If set, it applies to every request. Keep it below a third of your shortest TTL, so that a renewal can be retried before the lock expires."`
-	KeyPrefix    variable `envconfig:"LOCKSIDECAR_KEY_PREFIX" default:"lock:" verbatim:"true" safety:"always" desc:"Prefix of every key in the store. May be empty. Sidecars that use different prefixes do not share locks."`
+	KeyPrefix    variable `envconfig:"LOCKSIDECAR_KEY_PREFIX" default:"lock:" verbatim:"true" safety:"always" desc:"Prefix of every key in the store. In the name of a Lease, a colon becomes a hyphen. May be empty. Sidecars that use different prefixes do not share locks."`
 	Holder       variable `envconfig:"LOCKSIDECAR_HOLDER" docdefault:"$POD_NAMESPACE/$POD_NAME, or the host name" desc:"Name of this sidecar, shown as the holder of its locks."`
 
 	DefaultTTL     variable `envconfig:"LOCKSIDECAR_DEFAULT_TTL" type:"duration" default:"30s" min:"1s" max:"8760h" safety:"always" desc:"TTL of a lock acquired without the ttl parameter."`

@@ -33,6 +33,8 @@ func Load(use Use) (settings Settings, warnings []string, err error) {
 
 	l.parseRedis()
 	l.parseEtcd()
+	l.parseKubernetes()
+	l.parsePostgres()
 	l.parseLocks()
 	l.parseServer()
 	l.deriveDefaults()
@@ -91,49 +93,5 @@ func (l *loader) rejectEmptyValues() {
 		if v.set && unquote(v.text) == "" && v != &l.env.KeyPrefix {
 			l.reject(v, "is empty; give it a value or unset it")
 		}
-	}
-}
-
-// selectMode determines the kind of store, and reports variables that do not apply to it.
-func (l *loader) selectMode() {
-	if l.use == Dev {
-		l.RedisMode = ModeMemory
-		l.ignoreStoreVariables()
-		return
-	}
-
-	l.RedisMode = l.choice(&l.env.RedisMode)
-	if l.env.EtcdAddrs.set && l.RedisMode != ModeMemory {
-		l.RedisMode = ModeEtcd
-		return
-	}
-	if l.env.RedisMode.invalid {
-		return
-	}
-
-	for _, v := range l.variables {
-		if !v.set || v.invalid || v == &l.env.RedisMode {
-			continue
-		}
-
-		if l.RedisMode == ModeMemory && v.needsStore() {
-			l.reject(v, "conflicts with LOCKSIDECAR_REDIS_MODE=memory, where locks are neither shared nor persisted")
-		} else if !v.allowedIn(l.RedisMode) {
-			l.reject(v, "requires LOCKSIDECAR_REDIS_MODE=%s (got %s)", v.tag.Get("mode"), l.RedisMode)
-		}
-	}
-}
-
-func (l *loader) ignoreStoreVariables() {
-	for _, v := range l.variables {
-		if !v.set || !v.needsStore() {
-			continue
-		}
-
-		if v != &l.env.RedisMode || v.text != ModeMemory {
-			l.warn(v, "is ignored: locksidecar dev keeps locks in memory")
-		}
-		v.set = false
-		v.text = ""
 	}
 }

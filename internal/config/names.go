@@ -16,7 +16,7 @@ func (l *loader) checkUnknownNames() {
 
 	for _, entry := range sortedSet(os.Environ()) {
 		name, _, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, Prefix) || slices.Contains(known, name) || isReservedName(name) {
+		if !strings.HasPrefix(name, Prefix) || slices.Contains(known, name) || isServiceVariable(name) {
 			continue
 		}
 
@@ -24,7 +24,7 @@ func (l *loader) checkUnknownNames() {
 		i := slices.IndexFunc(known, func(setting string) bool { return Near(name, setting) })
 		if i >= 0 {
 			l.reject(unknown, "is not a known setting; did you mean %s?", known[i])
-		} else {
+		} else if !strings.HasSuffix(name, "_URL") { // clients read LOCKSIDECAR_URL
 			l.warn(unknown, "is not a known setting and is ignored; see docs/config.md")
 		}
 	}
@@ -47,6 +47,7 @@ func (l *loader) checkUnprefixedNames() {
 func (l *loader) affectsSafety(v *variable) bool {
 	switch {
 	case l.RedisMode == ModeMemory && v.needsStore(),
+		(l.RedisMode == ModeKubernetes || l.RedisMode == ModePostgres) && v.store() != "",
 		l.env.EtcdAddrs.set && v.forRedis(),
 		l.env.RedisAddrs.set && v.forEtcd(),
 		!v.allowedIn(l.RedisMode):
@@ -57,12 +58,11 @@ func (l *loader) affectsSafety(v *variable) bool {
 	return v.tag.Get("safety") == "always"
 }
 
-// isReservedName reports whether a prefixed variable has another purpose. Clients
-// read LOCKSIDECAR_URL. For a Service named locksidecar or locksidecar-*, Kubernetes
-// sets variables such as LOCKSIDECAR_PORT in every pod of the namespace.
-func isReservedName(name string) bool {
-	return strings.HasSuffix(name, "_URL") || strings.HasSuffix(name, "_PORT") ||
-		strings.Contains(name, "_SERVICE_") || strings.Contains(name, "_PORT_")
+// isServiceVariable reports whether Kubernetes may have set a prefixed variable. For a
+// Service named locksidecar or locksidecar-*, it sets variables such as LOCKSIDECAR_PORT
+// in every pod of the namespace.
+func isServiceVariable(name string) bool {
+	return strings.HasSuffix(name, "_PORT") || strings.Contains(name, "_SERVICE_") || strings.Contains(name, "_PORT_")
 }
 
 // Near reports whether a is probably a typo for b: they differ in one place, by at

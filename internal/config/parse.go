@@ -13,7 +13,7 @@ func (l *loader) parseRedis() {
 	env := l.env
 	l.parseRedisAddrs()
 
-	l.RedisUsername = l.credential(&env.RedisUsername, &env.RedisUsernameFile, Path.readUsername)
+	l.RedisUsername = l.credential(&env.RedisUsername, &env.RedisUsernameFile, Path.readUnquoted)
 	l.RedisPassword = l.credential(&env.RedisPassword, &env.RedisPasswordFile, Path.readSecret)
 	l.RedisDB = parseInRange(l, &env.RedisDB, parseInt)
 
@@ -29,7 +29,7 @@ func (l *loader) parseRedis() {
 	l.RedisNodeTimeout = parseInRange(l, &env.RedisNodeTimeout, syntax.ParseDuration)
 
 	l.SentinelMaster = env.SentinelMaster.text
-	l.SentinelUsername = l.credential(&env.SentinelUsername, &env.SentinelUsernameFile, Path.readUsername)
+	l.SentinelUsername = l.credential(&env.SentinelUsername, &env.SentinelUsernameFile, Path.readUnquoted)
 	l.SentinelPassword = l.credential(&env.SentinelPassword, &env.SentinelPasswordFile, Path.readSecret)
 }
 
@@ -90,7 +90,7 @@ func (l *loader) usesScheme(scheme string) bool {
 func (l *loader) parseEtcd() {
 	env := l.env
 	l.EtcdAddrs = sortedSet(parseList(l, &env.EtcdAddrs, parseEtcdAddr))
-	l.EtcdUsername = l.credential(&env.EtcdUsername, &env.EtcdUsernameFile, Path.readUsername)
+	l.EtcdUsername = l.credential(&env.EtcdUsername, &env.EtcdUsernameFile, Path.readUnquoted)
 	l.EtcdPassword = l.credential(&env.EtcdPassword, &env.EtcdPasswordFile, Path.readSecret)
 
 	l.EtcdTLS = parse(l, &env.EtcdTLS, syntax.ParseBool)

@@ -67,7 +67,7 @@ func (l *loader) addressRules() []rule {
 	servers := len(l.RedisAddrs)
 	redisNames := l.setNames((*variable).forRedis)
 	etcdNames := l.setNames((*variable).forEtcd)
-	redisAddrs := []*variable{&env.RedisAddrs, &env.RedisMode, &env.EtcdAddrs}
+	redisAddrs := []*variable{&env.RedisAddrs, &env.RedisMode, &env.EtcdAddrs, &env.Store}
 
 	return []rule{{
 		variables: []*variable{&env.EtcdAddrs},
@@ -75,15 +75,23 @@ func (l *loader) addressRules() []rule {
 		message:   "cannot be combined with Redis or Sentinel settings",
 		got:       redisNames,
 	}, {
-		variables: []*variable{&env.EtcdAddrs},
+		variables: []*variable{&env.EtcdAddrs, &env.Store},
 		violated:  l.RedisMode != ModeEtcd && etcdNames != "",
 		message:   "is required if any other etcd setting is used",
 		got:       etcdNames,
 	}, {
+		variables: []*variable{&env.EtcdAddrs},
+		violated:  l.RedisMode == ModeEtcd && len(l.EtcdAddrs) == 0,
+		message:   "is required with LOCKSIDECAR_STORE=etcd, for example etcd:2379",
+	}, {
+		variables: []*variable{&env.PostgresURL, &env.PostgresURLFile},
+		violated:  l.RedisMode == ModePostgres && l.PostgresURL == nil,
+		message:   "or LOCKSIDECAR_POSTGRES_URL_FILE is required with LOCKSIDECAR_STORE=postgres",
+	}, {
 		variables: redisAddrs,
-		violated:  servers == 0 && l.RedisMode != ModeEtcd && l.RedisMode != ModeMemory,
-		message: "is required, for example redis:6379. To use etcd, set LOCKSIDECAR_ETCD_ADDRS instead. " +
-			"To run without a store, use `locksidecar dev`",
+		violated:  servers == 0 && l.usesRedis(),
+		message: "is required, for example redis:6379. To use another store, set LOCKSIDECAR_STORE=kubernetes, " +
+			"LOCKSIDECAR_POSTGRES_URL or LOCKSIDECAR_ETCD_ADDRS instead. To run without a store, use `locksidecar dev`",
 	}, {
 		variables: redisAddrs,
 		violated:  l.RedisMode == ModeSingle && servers > 1,

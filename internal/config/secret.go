@@ -23,8 +23,8 @@ func (p Path) Secret() Secret {
 func (p Path) readText() (string, error)   { return textfile.Read(string(p)) }
 func (p Path) readSecret() (string, error) { return textfile.ReadSecret(string(p)) }
 
-// readUsername is like readSecret, but removes surrounding quotes and white space.
-func (p Path) readUsername() (string, error) {
+// readUnquoted is like readSecret, but removes surrounding quotes and white space.
+func (p Path) readUnquoted() (string, error) {
 	text, err := p.readSecret()
 	return unquote(text), err
 }

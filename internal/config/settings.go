@@ -25,7 +25,11 @@ const (
 	ModeCluster  = "cluster"
 	ModeRedlock  = "redlock"
 	ModeMemory   = "memory"
-	ModeEtcd     = "etcd" // selected by LOCKSIDECAR_ETCD_ADDRS
+
+	// The other stores have one mode each, which is their value of LOCKSIDECAR_STORE.
+	ModeEtcd       = "etcd"
+	ModeKubernetes = "kubernetes"
+	ModePostgres   = "postgres"
 )
 
 // Settings is the validated configuration. docs/config.md describes each setting.
@@ -56,6 +60,16 @@ type Settings struct {
 	EtcdTLSCAFile   Path
 	EtcdTLSCertFile Path
 	EtcdTLSKeyFile  Path
+
+	KubernetesServer         string // https://host:port
+	KubernetesNamespace      string
+	KubernetesCredentialsDir Path
+
+	PostgresURL       Secret
+	PostgresListenURL Secret
+	PostgresPassword  Secret
+	PostgresSchema    string
+	PostgresDatabase  string // host:port/name, from the URL at startup
 
 	// StoreTimeout is the timeout of one store request. With StoreTimeoutFromTTL
 	// it is the upper bound, and each lock's timeout is derived from its TTL.
@@ -92,6 +106,13 @@ type Settings struct {
 // Topology describes the store's mode and servers, without credentials. Sidecars
 // with the same topology, database and key prefix share locks.
 func (s Settings) Topology() string {
+	switch s.RedisMode {
+	case ModeKubernetes:
+		return fmt.Sprintf("%s %s namespace %s", s.RedisMode, s.KubernetesServer, s.KubernetesNamespace)
+	case ModePostgres:
+		return fmt.Sprintf("%s %s schema %s", s.RedisMode, s.PostgresDatabase, s.PostgresSchema)
+	}
+
 	var addrs []string
 	for _, addr := range s.RedisAddrs {
 		addrs = append(addrs, addr.String())

@@ -294,7 +294,7 @@ func TestSettingNamesAreUnambiguous(t *testing.T) {
 		if !strings.HasPrefix(v.name, Prefix) || v.tag.Get("desc") == "" {
 			t.Errorf("tag = %s, want a prefixed name and a description", v.tag)
 		}
-		if isReservedName(v.name) {
+		if isServiceVariable(v.name) {
 			t.Errorf("%s could be set by a Kubernetes Service, want another name", v.name)
 		}
 		for _, other := range variables[:i] {
@@ -357,7 +357,9 @@ func TestUnprefixedSafetySettingCausesWarning(t *testing.T) {
 }
 
 func TestDevIgnoresEveryStoreSetting(t *testing.T) {
-	for _, setting := range []string{"ETCD_ADDRS=etcd:2379", "REDIS_PASSWORD_FILE=/does/not/exist"} {
+	for _, setting := range []string{
+		"ETCD_ADDRS=etcd:2379", "REDIS_PASSWORD_FILE=/does/not/exist", "STORE=kubernetes", "KUBERNETES_NAMESPACE=-", "POSTGRES_URL=x",
+	} {
 		if _, warnings, err := load(t, Dev, setting); err != nil || len(warnings) != 1 {
 			t.Errorf("%s: error = %v, warnings = %q, want only one warning", setting, err, warnings)
 		}

@@ -49,9 +49,25 @@ func (v *variable) forRedis() bool {
 
 func (v *variable) forEtcd() bool { return strings.HasPrefix(v.name, Prefix+"ETCD_") }
 
+// store returns the only store to which the variable applies, or "".
+func (v *variable) store() string {
+	switch {
+	case v.forRedis():
+		return storeRedis
+	case v.forEtcd():
+		return ModeEtcd
+	case strings.HasPrefix(v.name, Prefix+"KUBERNETES_"):
+		return ModeKubernetes
+	case strings.HasPrefix(v.name, Prefix+"POSTGRES_"):
+		return ModePostgres
+	default:
+		return ""
+	}
+}
+
 // needsStore reports whether the variable is meaningless for in-memory locks.
 func (v *variable) needsStore() bool {
-	return v.forRedis() || v.forEtcd() || v.name == Prefix+"STATE_DIR"
+	return v.store() != "" || v.name == Prefix+"STORE" || v.name == Prefix+"STATE_DIR"
 }
 
 // allowedIn reports whether the variable's mode tag permits the Redis mode.

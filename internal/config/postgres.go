@@ -1,0 +1,76 @@
+package config
+
+import (
+	"errors"
+	"net/url"
+	"strings"
+)
+
+func (l *loader) parsePostgres() {
+	if l.RedisMode != ModePostgres {
+		return
+	}
+
+	env := l.env
+	none := new(variable)
+	l.PostgresURL = l.credential(&env.PostgresURL, &env.PostgresURLFile, Path.readUnquoted)
+	l.PostgresListenURL = l.credential(&env.PostgresListenURL, none, nil)
+	l.PostgresPassword = l.credential(none, &env.PostgresPasswordFile, Path.readSecret)
+	l.PostgresSchema = env.PostgresSchema.text
+
+	source := &env.PostgresURL
+	if env.PostgresURLFile.set {
+		source = &env.PostgresURLFile
+	}
+	l.PostgresDatabase = l.describePostgresURL(source, l.PostgresURL)
+	l.describePostgresURL(&env.PostgresListenURL, l.PostgresListenURL)
+}
+
+// describePostgresURL returns the public part of a URL, or reports why it has none.
+func (l *loader) describePostgresURL(source *variable, secret Secret) string {
+	if secret == nil || source.invalid {
+		return ""
+	}
+
+	text, _ := secret() // credential has reported any error
+	database, err := postgresDatabase(text)
+	if err != nil {
+		l.reject(source, "is invalid: %v", err)
+	}
+	return database
+}
+
+// postgresDatabase returns the hosts and the database of a libpq URL, as host:port/name. The
+// store validates the rest. url.Parse cannot read every list of hosts.
+func postgresDatabase(text string) (string, error) {
+	scheme, rest, _ := strings.Cut(text, "://")
+	if scheme != "postgres" && scheme != "postgresql" {
+		return "", errors.New("expected a URL such as postgres://user@host:5432/database")
+	}
+
+	end := strings.IndexAny(rest+"/", "/?#")
+	authority, tail := rest[:end], rest[end:]
+	if strings.Contains(tail, "@") { // part of a password could be taken for the host
+		return "", errors.New("percent-encode any /, ?, # or @ in the username, the password and the options")
+	}
+
+	hosts := authority[strings.LastIndex(authority, "@")+1:]
+	path, query, _ := strings.Cut(tail, "?")
+	return strings.Join(sortedSet(strings.Split(hosts, ",")), ",") + path + locationOptions(query), nil
+}
+
+// locationOptions returns the options of a URL that select the server or the database.
+func locationOptions(query string) string {
+	options, _ := url.ParseQuery(query) // it returns the valid ones
+	location := make(url.Values)
+	for _, name := range []string{"host", "port", "dbname"} {
+		if options.Has(name) {
+			location[name] = options[name]
+		}
+	}
+
+	if len(location) == 0 {
+		return ""
+	}
+	return "?" + location.Encode()
+}
