@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"net/url"
+	"regexp"
 	"strings"
 )
 
@@ -24,7 +25,14 @@ func (l *loader) parsePostgres() {
 	}
 	l.PostgresDatabase = l.describePostgresURL(source, l.PostgresURL)
 	l.describePostgresURL(&env.PostgresListenURL, l.PostgresListenURL)
+
+	if l.PostgresURL != nil {
+		text, _ := l.PostgresURL() // credential has reported any error
+		l.PostgresTLS = requiresTLS.MatchString(text)
+	}
 }
+
+var requiresTLS = regexp.MustCompile(`[?&]sslmode=(require|verify-ca|verify-full)(&|$)`)
 
 // describePostgresURL returns the public part of a URL, or reports why it has none.
 func (l *loader) describePostgresURL(source *variable, secret Secret) string {

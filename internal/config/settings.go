@@ -70,6 +70,7 @@ type Settings struct {
 	PostgresPassword  Secret
 	PostgresSchema    string
 	PostgresDatabase  string // host:port/name, from the URL at startup
+	PostgresTLS       bool   // that URL requires TLS
 
 	// StoreTimeout is the timeout of one store request. With StoreTimeoutFromTTL
 	// it is the upper bound, and each lock's timeout is derived from its TTL.

@@ -71,11 +71,14 @@ func (d *Direct) Close() { d.output.Flush() }
 func (d *Direct) AddCauses(err error) error { return d.hidden.appendTo(err) }
 
 // ConnectStore returns the store, which the caller must close. If the store is
-// unavailable, the first request reports that.
-func (d *Direct) ConnectStore(ctx context.Context) store.Store {
-	st := openStore(d.Settings, d.log)
+// unavailable, the first request reports that. The error is a [*ConfigError].
+func (d *Direct) ConnectStore(ctx context.Context) (store.Store, error) {
+	st, err := openStore(d.Settings, d.log)
+	if err != nil {
+		return nil, err
+	}
 	connectStore(ctx, st, d.Settings.StoreTimeout)
-	return st
+	return st, nil
 }
 
 // Embed starts a sidecar in this process, and returns its client and a function that shuts
@@ -83,16 +86,21 @@ func (d *Direct) ConnectStore(ctx context.Context) store.Store {
 func (d *Direct) Embed(ctx context.Context, build Build) (_ *client.Client, shutdown func(), _ error) {
 	settings := d.Settings
 	if settings.RedisMode == config.ModeMemory {
-		err := errors.New("--direct needs Redis or etcd; with LOCKSIDECAR_REDIS_MODE=memory, no other process would see the lock")
+		err := errors.New("--direct needs a shared store; with LOCKSIDECAR_REDIS_MODE=memory, no other process would see the lock")
 		return nil, nil, &ConfigError{Err: err}
 	}
 	settings.MaxWait = embeddedMaxWait
 	settings.ShutdownMode = config.ShutdownDrop
 	settings.ShutdownGrace = 0
 
+	st, err := openStore(settings, d.log)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	secret := rand.Text()
 	token := func() (string, error) { return secret, nil }
-	s := newSidecar(settings, build, nil, token, d.log)
+	s := newSidecar(settings, st, build, nil, token, d.log)
 	if err := s.prepareStore(ctx); err != nil {
 		return nil, nil, err
 	}

@@ -5,6 +5,7 @@ package sidecar
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -59,6 +60,9 @@ func Run(options Options) error {
 	go manageMemory(ctx, log.Logger)
 
 	counts, err := serve(settings, options, log)
+	if _, invalid := errors.AsType[*ConfigError](err); invalid {
+		return err
+	}
 	if err != nil {
 		log.Error("failed", "err", err)
 		err = fmt.Errorf("%w: %w", ErrFailed, err)
@@ -91,7 +95,11 @@ func serve(settings config.Settings, options Options, log *logging.Logger) (lock
 		defer state.Close()
 	}
 
-	s := newSidecar(settings, options.Build, state, settings.APITokenFile.Secret(), log.Logger)
+	st, err := openStore(settings, log.Logger)
+	if err != nil {
+		return locker.Counts{}, err
+	}
+	s := newSidecar(settings, st, options.Build, state, settings.APITokenFile.Secret(), log.Logger)
 	s.locks.Restore(saved)
 
 	ctx, stop := interrupt.OnSignal(context.Background(), signals)

@@ -10,26 +10,60 @@ import (
 	"github.com/locksidecar/locksidecar/internal/health"
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/etcd"
+	"github.com/locksidecar/locksidecar/internal/store/kubernetes"
 	"github.com/locksidecar/locksidecar/internal/store/memory"
+	"github.com/locksidecar/locksidecar/internal/store/postgres"
 	"github.com/locksidecar/locksidecar/internal/store/redis"
 	"github.com/locksidecar/locksidecar/internal/store/redlock"
 )
 
 // openStore returns the configured store, wrapped in its health monitor. It does not
-// wait for a connection.
-func openStore(s config.Settings, log *slog.Logger) *health.Monitor {
+// wait for a connection. The error is a [*ConfigError].
+func openStore(s config.Settings, log *slog.Logger) (*health.Monitor, error) {
 	var backend store.Store
+	var err error
 	switch s.RedisMode {
 	case config.ModeMemory:
 		backend = memory.New(s.Holder)
 	case config.ModeEtcd:
 		backend = etcd.New(etcdConfig(s, log))
+	case config.ModeKubernetes:
+		backend, err = kubernetes.Open(kubernetesConfig(s, log))
+	case config.ModePostgres:
+		backend, err = postgres.Open(postgresConfig(s, log))
 	case config.ModeRedlock:
 		backend = openRedlock(s, log)
 	default:
 		backend = redis.New(redisConfig(s, log))
 	}
-	return health.NewMonitor(backend, s.StoreTimeout, log)
+	if err != nil {
+		return nil, &ConfigError{Err: fmt.Errorf("invalid configuration:\n  %w", err)}
+	}
+	return health.NewMonitor(backend, s.StoreTimeout, log), nil
+}
+
+func kubernetesConfig(s config.Settings, log *slog.Logger) kubernetes.Config {
+	return kubernetes.Config{
+		Server:    s.KubernetesServer,
+		Namespace: s.KubernetesNamespace,
+		KeyPrefix: s.KeyPrefix,
+		Holder:    s.Holder,
+		Token:     s.KubernetesToken(),
+		TLS:       s.KubernetesTLSConfig(),
+		Log:       log,
+	}
+}
+
+func postgresConfig(s config.Settings, log *slog.Logger) postgres.Config {
+	return postgres.Config{
+		URL:       s.PostgresURL,
+		ListenURL: s.PostgresListenURL,
+		Password:  s.PostgresPassword,
+		Schema:    s.PostgresSchema,
+		KeyPrefix: s.KeyPrefix,
+		Holder:    s.Holder,
+		Log:       log,
+	}
 }
 
 func etcdConfig(s config.Settings, log *slog.Logger) etcd.Config {
