@@ -24,6 +24,7 @@ type benchmark struct {
 var benchmarks = []benchmark{
 	{"latency", latency},
 	{"throughput", throughput},
+	{"libraries", libraries},
 	{"contention", contention},
 	{"handover", handover},
 	{"redis-cpu", redisCPU},
