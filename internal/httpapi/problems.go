@@ -16,6 +16,9 @@ import (
 // problemTypeURL followed by a code is a problem's type.
 const problemTypeURL = "https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#"
 
+const guardedDetail = "an earlier grant has ended, but an open database transaction still guards it; " +
+	"commit or end that transaction"
+
 // problem is an RFC 9457 error response. A handler can return one as an error; it only
 // has to set Code, and problemOf fills in the rest from problemTypes.
 type problem struct {
@@ -63,8 +66,8 @@ func rejectf(code, format string, args ...any) error {
 	return &problem{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-// problemOf converts an error to a response. It never includes the text of a store error
-// or of an unknown error, which may contain addresses or credentials.
+// problemOf converts an error to a response. It includes only the public message of a store
+// error, and no text of an unknown error, which may contain addresses or credentials.
 func problemOf(err error) *problem {
 	p := new(problem)
 	if rejected, ok := errors.AsType[*problem](err); ok {
@@ -81,6 +84,12 @@ func problemOf(err error) *problem {
 	if held, ok := errors.AsType[*locker.HeldError](err); ok {
 		p.LockInfo = api.NewLockInfo(held.LockInfo)
 		p.HeldHere = &held.HeldHere
+		if held.Guarded {
+			p.Detail = guardedDetail
+		}
+	}
+	if public, ok := errors.AsType[store.PublicError](err); ok {
+		p.Detail = public.PublicMessage()
 	}
 	if lost, ok := errors.AsType[*locker.LostError](err); ok {
 		p.Loss = wireLoss(lost)

@@ -1,0 +1,21 @@
+package httpapi
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+func TestDetailShowsOnlyPublicCauses(t *testing.T) {
+	for want, err := range map[string]error{
+		"at most 3 holders":     &store.Error{Reason: store.ReasonLimit, Err: store.Public("at most 3 holders")},
+		"see the sidecar's log": &store.Error{Reason: store.ReasonFailed, Err: errors.New("password hunter2")},
+		guardedDetail:           &locker.HeldError{LockInfo: store.LockInfo{State: store.LockHeld, Guarded: true}},
+	} {
+		if got := problemOf(err).Detail; got != want {
+			t.Errorf("detail of %q = %q, want %q", err, got, want)
+		}
+	}
+}
