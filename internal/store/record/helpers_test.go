@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,12 +43,11 @@ type world struct {
 	*testing.T
 	kind    kind
 	backend *inmemory.Backend
-	stepped atomic.Int64 // the error of the backend's clock
 }
 
 func newWorld(t *testing.T, k kind) *world {
 	w := &world{T: t, kind: k}
-	w.backend = inmemory.New(func() time.Time { return time.Now().Add(time.Duration(w.stepped.Load())) })
+	w.backend = inmemory.New(time.Now)
 	w.backend.SendsNotifications = k.config.SendsNotifications
 	return w
 }
@@ -75,10 +73,6 @@ type process struct {
 // option changes a process before it starts.
 type option func(*record.Config, *link)
 
-func withLimits(limits record.Limits) option {
-	return func(c *record.Config, _ *link) { c.Limits = limits }
-}
-
 // withSkew sets the errors of the process's wall clock, and of the server that it talks to.
 func withSkew(node, server time.Duration) option {
 	return func(c *record.Config, l *link) {
@@ -88,7 +82,7 @@ func withSkew(node, server time.Duration) option {
 }
 
 func (w *world) newProcess(options ...option) process {
-	l := &link{Backend: w.backend, resolution: w.kind.resolution, calls: make(map[string]int)}
+	l := &link{Backend: w.backend, resolution: w.kind.resolution}
 	c := w.kind.config
 	c.Backend = l
 	if w.kind.appends {
@@ -103,31 +97,6 @@ func (w *world) newProcess(options ...option) process {
 	p := process{record.New(c), l}
 	w.Cleanup(p.Close)
 	return p
-}
-
-// events is what a process's Listen has reported.
-type events struct {
-	offered     chan store.Token
-	revalidated chan string
-}
-
-func (w *world) listen(p process) events {
-	e := events{make(chan store.Token, 100), make(chan string, 100)}
-	w.background(func(ctx context.Context) {
-		p.Listen(ctx, store.EventHandler{
-			Offered:    func(_ store.Key, token store.Token) { e.offered <- token },
-			Revalidate: func(reason string) { e.revalidated <- reason },
-		})
-	})
-	return e
-}
-
-// background runs a function until the test ends.
-func (w *world) background(run func(context.Context)) {
-	var running sync.WaitGroup
-	running.Go(func() { run(w.Context()) })
-	w.Cleanup(running.Wait)
-	synctest.Wait()
 }
 
 // claim creates a claim. The defaults are key and ttl.
@@ -208,11 +177,8 @@ type link struct {
 	record.Backend
 	resolution time.Duration
 	skew       time.Duration
-	deaf       bool // notifications do not work
 
 	mu        sync.Mutex
-	calls     map[string]int
-	writes    []record.Write
 	intercept interceptor
 }
 
@@ -225,26 +191,10 @@ func (l *link) setInterceptor(i interceptor) {
 	l.intercept = i
 }
 
-// takeCalls returns the number of calls by method since the last time.
-func (l *link) takeCalls() map[string]int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	calls := l.calls
-	l.calls = make(map[string]int)
-	return calls
-}
-
-func (l *link) lastWrite() record.Write {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.writes[len(l.writes)-1]
-}
-
 // through passes a call through the interceptor, which may send it late or repeatedly. The
 // result is that of the first one.
 func through[T any](ctx context.Context, l *link, method string, send func() (T, error)) (T, error) {
 	l.mu.Lock()
-	l.calls[method]++
 	intercept := l.intercept
 	l.mu.Unlock()
 	if intercept == nil {
@@ -282,9 +232,6 @@ func (l *link) Load(ctx context.Context, key store.Key) (record.Snapshot, error)
 }
 
 func (l *link) Swap(ctx context.Context, w record.Write) (record.Snapshot, error) {
-	l.mu.Lock()
-	l.writes = append(l.writes, w)
-	l.mu.Unlock()
 	return l.snapshot(ctx, "Swap", func() (record.Snapshot, error) { return l.Backend.Swap(ctx, w) })
 }
 
@@ -295,13 +242,6 @@ func (l *link) ListUnused(ctx context.Context, before time.Time, limit int) ([]r
 func (l *link) Ping(ctx context.Context) (record.Reading, error) {
 	got, err := through(ctx, l, "Ping", func() (record.Reading, error) { return l.Backend.Ping(ctx) })
 	return l.read(got), err
-}
-
-func (l *link) Watch(ctx context.Context, filter record.Filter, ready func(), changed func(record.Event)) error {
-	if l.deaf {
-		return &store.Error{Reason: store.ReasonBroken}
-	}
-	return l.Backend.Watch(ctx, filter, ready, changed)
 }
 
 type appendingLink struct {

@@ -128,6 +128,11 @@ func (r *Record) hasEnded(token string) bool {
 	return r.Released == token || slices.ContainsFunc(r.Holders, func(h Holder) bool { return h.Token == token && h.Ended != "" })
 }
 
+// hasMinHold reports whether the record contains the claim's minimum hold.
+func (r *Record) hasMinHold(token string) bool {
+	return slices.ContainsFunc(r.Holders, func(h Holder) bool { return h.Token == token && h.Ended == store.LockMinHold })
+}
+
 // hasNoTTL reports whether the key holds a foreign value that never expires.
 func (r *Record) hasNoTTL() bool { return len(r.Holders) > 0 && r.Holders[0].Until.For == Forever }
 

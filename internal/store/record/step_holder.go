@@ -122,7 +122,7 @@ func (s *step) release(token string, minHold time.Duration, minFence store.Fence
 func (s *step) endGrant(token string, minHold time.Duration) error {
 	h := s.find(token)
 	switch {
-	case h == nil && s.Released == token:
+	case h == nil && minHold == 0 && s.Released == token, h == nil && s.hasMinHold(token):
 		return nil // a retry after a lost response
 	case h == nil:
 		return s.lossError()
