@@ -5,8 +5,11 @@ import (
 	"testing"
 )
 
-// fixedJobSeeds each kill a server: the master or leader, if the store has one.
-var fixedJobSeeds = map[string]uint64{"single": 5, "sentinel": 1, "cluster": 8, "redlock": 4, "etcd": 4}
+// fixedJobSeeds for Redis and etcd each kill a server: the master or leader, if the store has one.
+var fixedJobSeeds = map[string]uint64{
+	"single": 5, "sentinel": 1, "cluster": 8, "redlock": 4, "etcd": 4,
+	"postgres": 1, "pgbouncer": 1, "kubernetes": 1,
+}
 
 func TestScheduledJobs(t *testing.T) {
 	for _, store := range selectedStores(t) {

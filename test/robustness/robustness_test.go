@@ -23,6 +23,10 @@ var fixedSeeds = map[string][]uint64{
 	"cluster":  {86, 206, 213, 263, 273, 287},
 	"redlock":  {23, 36, 95, 175, 182, 189},
 	"etcd":     {12, 21, 68, 99, 247, 288},
+
+	"postgres":   {237},
+	"pgbouncer":  {21},
+	"kubernetes": {10309},
 }
 
 func TestMain(m *testing.M) {
@@ -114,12 +118,13 @@ func selectedStores(t *testing.T) (stores []storeKind) {
 		return storeKinds
 	}
 
+	known := slices.Concat(storeKinds, recordKinds)
 	for name := range strings.SplitSeq(names, ",") {
-		i := slices.IndexFunc(storeKinds, func(s storeKind) bool { return s.name == name })
+		i := slices.IndexFunc(known, func(s storeKind) bool { return s.name == name })
 		if i < 0 {
-			t.Fatalf("ROBUSTNESS_STORES contains %q, want single, sentinel, cluster, redlock or etcd", name)
+			t.Fatalf("ROBUSTNESS_STORES contains %q, want single, sentinel, cluster, redlock, etcd, postgres, pgbouncer or kubernetes", name)
 		}
-		stores = append(stores, storeKinds[i])
+		stores = append(stores, known[i])
 	}
 	return stores
 }

@@ -37,6 +37,13 @@ var storeKinds = []storeKind{
 	{"etcd", startEtcd, etcdFaults},
 }
 
+// recordKinds run only if they are named, because they need further servers.
+var recordKinds = []storeKind{
+	{"postgres", startPostgres, postgresFaults},
+	{"pgbouncer", startPgBouncer, postgresFaults},
+	{"kubernetes", startKubernetes, kubernetesFaults},
+}
+
 // options vary a deployment. A store ignores those that do not apply to it.
 type options struct {
 	auth        bool // etcd: authentication with short-lived tokens

@@ -34,6 +34,8 @@ type deployment struct {
 	emptyMaster  *redistest.Server
 	cluster      *redistest.Cluster
 	etcd         []*etcdtest.Member
+	postgres     postgresServers
+	kubernetes   *controlPlane
 }
 
 // testbed is a running scenario.
