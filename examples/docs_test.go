@@ -13,19 +13,23 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
+var pages = []string{"README.md", "docs/using.md", "docs/recipes.md", "docs/http-clients.md"}
+
 // TestDocumentedCode runs every code block that names its language. Only addresses
-// and the path of the binary are replaced. Blocks that run indefinitely, or need
-// root, Docker or a cluster, name no language.
+// and the path of the binary are replaced, and imports are added. Blocks that run
+// indefinitely, or need root, Docker or a cluster, name no language.
 func TestDocumentedCode(t *testing.T) {
-	for _, page := range []string{"README.md", "docs/using.md", "docs/recipes.md"} {
+	for _, page := range pages {
 		for i, block := range findAll(t, page, "(?s)\n```([a-z]+)\n(.*?)```\n") {
 			language := block[1]
+			if strings.Contains(block[2], rebootKey) {
+				continue // it keeps its lock; see TestRebootPermitOutlastsSidecar
+			}
 
 			t.Run(fmt.Sprintf("%s/%d-%s", filepath.Base(page), i+1, language), func(t *testing.T) {
 				t.Parallel()
 				sidecar := sidecartest.Start(t)
-				code := localize(t, block[2])
-				code = strings.ReplaceAll(code, "localhost:5625", strings.TrimPrefix(sidecar.URL, "http://"))
+				code := pointAt(sidecar, localize(t, block[2]))
 
 				switch language {
 				case "console":
@@ -75,6 +79,23 @@ func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
 	serveCommand(t, command).Must(200, "GET", "/locks/report", "")
 }
 
+const rebootKey = " reboot "
+
+func TestRebootPermitOutlastsSidecar(t *testing.T) {
+	t.Parallel()
+	setting := findAll(t, "docs/recipes.md", `LOCKSIDECAR_(SHUTDOWN_MODE=\w+)`)[0][1]
+	transcript := findAll(t, "docs/recipes.md", `\$ .*`+rebootKey+`.*\n.*`)[0][0]
+	settings := []string{"REDIS_MODE=single", "REDIS_ADDRS=" + redistest.Start(t).Addr(), setting}
+
+	for range 2 {
+		machine := sidecartest.Start(t, settings...)
+		runTranscript(t, machine, transcript)
+		machine.Signal(syscall.SIGTERM)
+		machine.WantExit(0)
+	}
+	sidecartest.Start(t, settings...).Must(409, "POST", "/locks/reboot", "limit=2")
+}
+
 // variableNumber matches the numbers in a transcript that differ between runs.
 var variableNumber = regexp.MustCompile(`(fencing.token|acquired_at|_for_ms|boottime_ms|renewals)[": ]+[\d.:TZ-]+`)
 
@@ -101,22 +122,57 @@ func runTranscript(t *testing.T, sidecar *sidecartest.Process, transcript string
 // runProgram runs a program, which must print "working" and succeed.
 func runProgram(t *testing.T, sidecar *sidecartest.Process, language, code string) {
 	t.Helper()
-	interpreters := map[string][]string{
-		"go":     {"go", "run"},
-		"java":   {"java"},
-		"js":     {"node"},
-		"php":    {"php"},
-		"python": {"python3"},
-		"sh":     {"sh", "-e"},
-	}
-	interpreter, ok := interpreters[language]
-	if !ok {
+	var command []string
+	switch language {
+	case "sh":
+		command = []string{"sh", "-e", writeScript(t, "example.sh", code)}
+	case "python":
+		path := "PYTHONPATH=" + filepath.Join(sidecartest.Root, "clients/python/src")
+		command = []string{"env", path, "python3", "-B", "-c", fmt.Sprintf(pythonProgram, code)}
+	case "js":
+		command = nodeCommand(t, fmt.Sprintf(nodeProgram, code))
+	case "java":
+		command = javaCommand(t, writeScript(t, "Example.java", fmt.Sprintf(javaProgram, code)))
+	case "go":
+		command = goCommand(t, fmt.Sprintf(goProgram, code))
+	default:
 		t.Fatalf("no interpreter for a %s block", language)
 	}
+	start(t, sidecar, command...).WantExit(0, "working")
+}
 
-	extension := strings.Replace(language, "js", "mjs", 1)
-	file := writeScript(t, "example."+extension, code)
-	start(t, sidecar, append(interpreter, file)...).WantExit(0, "working")
+// These programs supply the imports and the application's code to a block.
+const (
+	pythonProgram = `import sys, locksidecar
+order = customer = 42
+def save(order, token): print("working", token)
+def export(customer): print("working")
+def do_one_step(): print("working"); sys.exit()
+%s`
+
+	nodeProgram = `import { Client } from 'locksidecar';
+const order = 42;
+const save = async (order, token) => console.log('working', token);
+%s`
+
+	javaProgram = `import io.github.locksidecar.*;
+import java.time.Duration;
+public class Example {
+	static int order = 42;
+	static void save(int order, long token) { System.out.println("working " + token); }
+	public static void main(String[] args) throws Exception { %s }
+}`
+
+	goProgram = `package main
+import ("context"; "time"; "github.com/locksidecar/locksidecar/client")
+const order = 42
+func save(_ context.Context, _ int, token int64) error { println("working", token); return nil }
+func run(ctx context.Context) error { %s }
+func main() { if err := run(context.Background()); err != nil { panic(err) } }`
+)
+
+func pointAt(sidecar *sidecartest.Process, code string) string {
+	return strings.ReplaceAll(code, "localhost:5625", strings.TrimPrefix(sidecar.URL, "http://"))
 }
 
 // serveCommand starts a sidecar with a shell command, on free ports.
@@ -153,14 +209,19 @@ func writeScript(t *testing.T, name, code string) string {
 // findAll returns the matches of a pattern in a repository file. There must be at least one.
 func findAll(t *testing.T, path, pattern string) [][]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(sidecartest.Root, path))
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	matches := regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1)
+	matches := regexp.MustCompile(pattern).FindAllStringSubmatch(readFile(t, path), -1)
 	if len(matches) == 0 {
 		t.Fatalf("%s has no match for %q, want at least one", path, pattern)
 	}
 	return matches
+}
+
+// readFile reads a file of the repository.
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(sidecartest.Root, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }

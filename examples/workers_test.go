@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,90 +13,107 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-// Each worker must finish normally, stop after a loss, and report a refusal.
+// The clients' behavior in failures is tested in test/clients.
 func TestWorkers(t *testing.T) {
-	built := filepath.Join(sidecartest.Root, "bin/test/worker")
-	if out, err := exec.Command("go", "build", "-o", built, "./go/worker").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-
-	for name, command := range map[string][]string{
-		"Python": {"python3", "python/worker.py"},
-		"Node":   {"node", "node/worker.mjs"},
-		"Go":     {built},
-		"PHP":    {"php", "php/heartbeat.php"},
-		"Ruby":   {"ruby", "ruby/heartbeat.rb"},
+	for name, command := range map[string]func(*testing.T) []string{
+		"Node": func(t *testing.T) []string { return nodeCommand(t, readFile(t, "examples/node/worker.mjs")) },
+		"Java": func(t *testing.T) []string { return javaCommand(t, "Worker") },
 	} {
-		usesHeartbeat := strings.Contains(command[len(command)-1], "heartbeat")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := sidecartest.Start(t)
-			startWorker := func(steps string) *sidecartest.Process {
-				t.Helper()
-				worker := start(t, p, slices.Concat(command, []string{"a/bü", steps})...)
-				worker.Await("held ")
-				return worker
-			}
-
-			const lock = "/locks/a%2Fb%C3%BC"
-			startWorker("140").WantExit(0, "done") // longer than the heartbeat workers' TTL
-			awaitFree(t, p, "a%2Fb%C3%BC")
-
-			worker := startWorker("100000")
-			p.Must(204, "DELETE", lock+"?force=true", "")
-			worker.WantExit(76, "lost")
-
-			worker = startWorker("100000")
-			if usesHeartbeat { // a paused worker sends no heartbeats, so its lock expires
-				worker.Signal(syscall.SIGSTOP)
-				awaitFree(t, p, "a%2Fb%C3%BC")
-				worker.Signal(syscall.SIGCONT)
-				worker.WantExit(76, "lost")
-			} else {
-				worker.Kill()
-				awaitFree(t, p, "a%2Fb%C3%BC")
-
-				worker = startWorker("100000")
-				p.Signal(syscall.SIGSTOP)
-				worker.WantExit(76, "lost")
-				p.Signal(syscall.SIGCONT)
-				worker = startWorker("100000")
-				p.Kill()
-				worker.WantExit(76, "lost")
-				p = sidecartest.Start(t)
-			}
-
-			p.Must(204, "POST", "/drain", "")
-			start(t, p, slices.Concat(command, []string{"job", "1"})...).WantExit(75, "draining")
+			w := worker{t, sidecartest.Start(t), command(t)}
+			w.finishes("3")
+			w.stopsAfterLoss()
+			w.start("..", "1").WantExit(75, "invalid key")
 		})
 	}
 }
 
-func TestThreadsExcludeEachOther(t *testing.T) {
-	t.Parallel()
-	const count = 5
-	worker := start(t, sidecartest.Start(t), "python3", "python/workers.py", "job", fmt.Sprint(count)).WantExit(0)
+func TestHeartbeatWorkers(t *testing.T) {
+	for interpreter, script := range heartbeatWorkers {
+		t.Run(interpreter, func(t *testing.T) {
+			t.Parallel()
+			w := worker{t, sidecartest.Start(t), []string{interpreter, script}}
+			w.finishes("140") // longer than the TTL
+			w.stopsAfterLoss()
 
-	var name string
-	var token, last int
-	lines := strings.Split(strings.TrimSpace(worker.Stdout.String()), "\n")
-	for turn := range slices.Chunk(lines, 4) {
-		_, err := fmt.Sscanf(turn[0], "%s acquired %d", &name, &token)
-		want := []string{turn[0], name + " wrong token: 409 owner_mismatch", name + " check: 200", fmt.Sprint(name, " releasing ", token)}
-		if err != nil || token <= last || !slices.Equal(turn, want) {
-			t.Errorf("after token %d: %q, want %q", last, turn, want)
-		}
-		last = token
+			paused := w.hold("100000") // it sends no heartbeats, so its lock expires
+			paused.Signal(syscall.SIGSTOP)
+			awaitFree(t, w.sidecar, escapedKey)
+			paused.Signal(syscall.SIGCONT)
+			paused.WantExit(76, "lost")
+
+			w.sidecar.Must(204, "POST", "/drain", "")
+			w.start("job", "1").WantExit(75, "draining")
+		})
 	}
+}
 
-	if len(lines) != 4*count {
-		t.Errorf("got %d lines, want %d", len(lines), 4*count)
+var heartbeatWorkers = map[string]string{"php": "php/heartbeat.php", "ruby": "ruby/heartbeat.rb"}
+
+const (
+	workerKey  = "a/bü"
+	escapedKey = "a%2Fb%C3%BC"
+)
+
+// worker is an example that takes a key and a number of steps.
+type worker struct {
+	t       *testing.T
+	sidecar *sidecartest.Process
+	command []string
+}
+
+func (w worker) start(args ...string) *sidecartest.Process {
+	w.t.Helper()
+	return start(w.t, w.sidecar, slices.Concat(w.command, args)...)
+}
+
+func (w worker) hold(steps string) *sidecartest.Process {
+	w.t.Helper()
+	process := w.start(workerKey, steps)
+	process.Await("held ")
+	return process
+}
+
+func (w worker) finishes(steps string) {
+	w.t.Helper()
+	w.hold(steps).WantExit(0, "done")
+	awaitFree(w.t, w.sidecar, escapedKey)
+}
+
+func (w worker) stopsAfterLoss() {
+	w.t.Helper()
+	process := w.hold("100000")
+	w.sidecar.Must(204, "DELETE", "/locks/"+escapedKey+"?force=true", "")
+	process.WantExit(76, "lost")
+}
+
+func TestLeadersHandOver(t *testing.T) {
+	for name, command := range map[string]func(*testing.T) []string{
+		"Node": func(t *testing.T) []string { return nodeCommand(t, readFile(t, "examples/node/leader.mjs")) },
+		"Java": func(t *testing.T) []string { return javaCommand(t, "Leader") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := worker{t, sidecartest.Start(t), command(t)}
+			first := w.start("leader")
+			first.Await("leading ")
+			second := w.start("leader")
+			awaitWaiting(t, w.sidecar)
+
+			w.sidecar.Must(204, "DELETE", "/locks/leader?force=true", "")
+			second.Await("leading ")
+			second.Signal(syscall.SIGTERM)
+			sidecartest.Eventually(t, "the first replica leads again", func() bool {
+				return strings.Count(first.Stdout.String(), "leading ") == 2
+			})
+		})
 	}
 }
 
 // A worker that kept working after a 503 would finish before it learns of the loss.
 func TestHeartbeatWorkersPauseUntilRenewed(t *testing.T) {
-	for interpreter, script := range map[string]string{"php": "php/heartbeat.php", "ruby": "ruby/heartbeat.rb"} {
+	for interpreter, script := range heartbeatWorkers {
 		t.Run(interpreter, func(t *testing.T) {
 			t.Parallel()
 			var heartbeats atomic.Int32

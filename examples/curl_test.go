@@ -1,0 +1,105 @@
+package examples
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+)
+
+var (
+	curlOnLock  = regexp.MustCompile(`(?s)curl.*/locks/|/locks/.*curl`)
+	lockPath    = regexp.MustCompile(`/locks/[\w/-]+`)
+	snippetWork = regexp.MustCompile(`echo "working[^"]*"`)
+	lifetime    = regexp.MustCompile(`\b(max_hold|ttl)=\w+`)
+)
+
+// Readers paste these blocks, so each must be safe with two copies and after a crash.
+func TestCurlSnippets(t *testing.T) {
+	for _, page := range pages {
+		for i, block := range findAll(t, page, "(?s)\n```[a-z]*\n(.*?)```\n") {
+			code := block[1]
+			if !curlOnLock.MatchString(code) {
+				continue
+			}
+
+			for name, test := range map[string]func(snippet){
+				"copies take turns":                  snippet.takesTurns,
+				"late copy leaves the next one held": snippet.releasesOnlyOwnLock,
+				"crash frees the lock":               snippet.freesLockAfterCrash,
+			} {
+				t.Run(fmt.Sprintf("%s/%d/%s", filepath.Base(page), i+1, name), func(t *testing.T) {
+					t.Parallel()
+					if !snippetWork.MatchString(code) {
+						t.Fatalf("want a script that matches %s:\n%s", snippetWork, code)
+					}
+					test(snippet{t, sidecartest.Start(t), code})
+				})
+			}
+		}
+	}
+}
+
+// snippet is a shell script from the documentation that locks with curl.
+type snippet struct {
+	t       *testing.T
+	sidecar *sidecartest.Process
+	code    string
+}
+
+// start runs a copy whose work lasts until finish is called. The lock's time limit
+// is replaced with limit.
+func (s snippet) start(limit string) (process *sidecartest.Process, finish func()) {
+	finished := filepath.Join(s.t.TempDir(), "finished")
+	work := fmt.Sprintf(`{ echo working; until [ -e '%s' ]; do sleep 0.05; done; }`, finished)
+
+	code := snippetWork.ReplaceAllLiteralString(pointAt(s.sidecar, s.code), work)
+	code = lifetime.ReplaceAllString(code, "$1="+limit)
+	return start(s.t, s.sidecar, "sh", "-c", code), func() {
+		if err := os.WriteFile(finished, nil, 0o600); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
+func (s snippet) takesTurns() {
+	first, finishFirst := s.start("10m")
+	first.Await("working")
+	second, finishSecond := s.start("10m")
+	awaitWaiting(s.t, s.sidecar)
+	if output := second.Stdout.String(); strings.Contains(output, "working") {
+		s.t.Errorf("output of the second copy while the first works = %q, want no work", output)
+	}
+
+	finishFirst()
+	finishSecond()
+	first.WantExit(0)
+	second.WantExit(0, "working")
+	s.sidecar.Must(201, "POST", lockPath.FindString(s.code), "")
+}
+
+func (s snippet) releasesOnlyOwnLock() {
+	late, finishLate := s.start("3s")
+	late.Await("working")
+	next, _ := s.start("10m")
+	next.Await("working")
+
+	finishLate()
+	if code := late.WaitExit(); code == 0 {
+		s.t.Error("the copy that lost its lock exited 0, want a failure")
+	}
+	s.sidecar.Must(409, "POST", lockPath.FindString(s.code), "")
+}
+
+func (s snippet) freesLockAfterCrash() {
+	crashed, _ := s.start("3s")
+	crashed.Await("working")
+	crashed.SignalGroup(syscall.SIGKILL)
+
+	s.sidecar.Must(201, "POST", lockPath.FindString(s.code), "wait=30s")
+}

@@ -1,0 +1,14 @@
+import io.github.locksidecar.LockClient;
+
+/** Leader election: one replica works, and the others wait until it exits or loses the lock. */
+public final class Leader {
+  /** Usage: java -cp locksidecar-0.4.0.jar Leader.java KEY. */
+  public static void main(String[] args) throws InterruptedException {
+    new LockClient().lead(args[0], lock -> {
+      System.out.println("leading " + lock.fencingToken());
+      while (lock.isHeld()) {
+        Thread.sleep(50); // one step of work; a loss interrupts it
+      }
+    });
+  }
+}

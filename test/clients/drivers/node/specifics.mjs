@@ -1,0 +1,55 @@
+// Tests of the Node.js client that have no equivalent in the other languages.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { getEventListeners } from 'node:events';
+import test from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { Client, InvalidRequestError, LockLostError } from '../../../../clients/node/index.js';
+
+const locks = new Client();
+
+function blockEventLoop(seconds) {
+  execFileSync('sleep', [String(seconds)]);
+}
+
+test('renewals count even if the event loop was blocked for longer than the TTL', async () => {
+  await locks.withLock('renewed', { ttlMs: 6000 }, async (lock) => {
+    blockEventLoop(6);
+    await sleep(10); // lets the overdue timer run
+    assert.equal(lock.held, true);
+    blockEventLoop(6);
+  });
+});
+
+test('synchronous work can notice a loss', async () => {
+  const work = (lock) => {
+    while (lock.held) blockEventLoop(0.05);
+  };
+  await assert.rejects(locks.withLock('sync', { maxHoldMs: 2000 }, work), LockLostError);
+});
+
+test('an AbortError that a loss has caused is reported as the loss', async () => {
+  const work = ({ signal }) => sleep(60000, undefined, { signal });
+  await assert.rejects(locks.withLock('abort', { maxHoldMs: 2000 }, work), LockLostError);
+});
+
+test('many locks add one listener to a signal', async () => {
+  const { signal } = new AbortController();
+  await Promise.all(Array.from({ length: 20 }, () => locks.withLock('many', { signal }, () => {})));
+  assert.equal(getEventListeners(signal, 'abort').length, 1);
+});
+
+test('invalid arguments are rejected before the work runs', async () => {
+  const work = () => assert.fail('the work ran');
+  const calls = [
+    () => locks.withLock('k', { wait: 30 }, work),
+    () => locks.withLock('k', { waitMs: NaN }, work),
+    () => locks.withLock('k', work, { waitMs: 0 }),
+    () => locks.withLock(undefined, work),
+    () => locks.withLock('\ud800', work),
+    () => locks.once('k', undefined, work),
+    () => locks.once('k', 'id', { keepMs: 1 }, work),
+  ];
+  for (const call of calls) await assert.rejects(call, InvalidRequestError, String(call));
+});

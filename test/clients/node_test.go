@@ -1,0 +1,16 @@
+package clients
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+)
+
+// TestNodeSpecifics covers what has no equivalent in the other languages.
+func TestNodeSpecifics(t *testing.T) {
+	t.Parallel()
+	s := startSidecar(t)
+	script := filepath.Join(sidecartest.Root, "test/clients/drivers/node/specifics.mjs")
+	sidecartest.Launch(t, sidecartest.Command(t, "node", []string{"URL=" + s.URL}, script)).WantExit(0)
+}
