@@ -57,7 +57,7 @@ sidecar.`,
 
 	addGroup(root, "Lock", execCommand(), lockCommand(), extendCommand(), unlockCommand(), statusCommand(), watchCommand(), lsCommand(), breakCommand())
 	addGroup(root, "Sidecar", devCommand(), waitCommand(), drainCommand(), quitCommand())
-	addGroup(root, "Other", installCommand(), versionCommand())
+	addGroup(root, "Other", installCommand(), schemaCommand(), versionCommand())
 
 	root.SetHelpCommandGroupID("Other")
 	root.SetCompletionCommandGroupID("Other")
