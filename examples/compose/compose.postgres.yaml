@@ -1,0 +1,47 @@
+# compose.yaml with PostgreSQL as the store.
+# For the commands, see docs/recipes.md#docker-compose.
+
+x-sidecar: &sidecar
+  image: locksidecar:dev
+  depends_on: [postgres]
+  environment:
+    LOCKSIDECAR_POSTGRES_URL: postgres://shop:example@postgres:5432/shop
+    # A sidecar can be stopped while its worker runs, so it must not drop locks.
+    LOCKSIDECAR_SHUTDOWN_MODE: release
+  healthcheck:
+    test: [CMD, /locksidecar, wait, --store, --max, 10s]
+    interval: 2s
+
+x-worker: &worker
+  image: curlimages/curl:8.17.0 # replace with your image
+  entrypoint: [sh, -ec]
+  command:
+    - |
+      curl -fsS -o /dev/null -d wait=1m -d max_hold=1m localhost:5625/locks/report
+      trap 'curl -fsS -X DELETE localhost:5625/locks/report' EXIT
+      echo "acquired the lock"
+      sleep 5
+      echo "releasing the lock"
+
+services:
+  postgres:
+    image: postgres:17-alpine
+    environment: {POSTGRES_USER: shop, POSTGRES_PASSWORD: example}
+    volumes: ["postgres-data:/var/lib/postgresql/data"]
+
+  sidecar-a: *sidecar
+  worker-a:
+    <<: *worker
+    network_mode: service:sidecar-a # shares localhost, as in a pod
+    depends_on:
+      sidecar-a: {condition: service_healthy}
+
+  sidecar-b: *sidecar
+  worker-b:
+    <<: *worker
+    network_mode: service:sidecar-b
+    depends_on:
+      sidecar-b: {condition: service_healthy}
+
+volumes:
+  postgres-data:
