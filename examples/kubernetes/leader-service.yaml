@@ -48,7 +48,7 @@ spec:
       containers:
         - name: app
           image: curlimages/curl:8.17.0 # replace with your image
-          command: [/opt/locksidecar/locksidecar, exec, --ttl, 10s, leader/primary, --]
+          command: [/opt/locksidecar/locksidecar, exec, --ttl, 10s, --background-wait, 0s, leader/primary, --]
           args:
             - sh
             - -ec
@@ -63,7 +63,11 @@ spec:
               # The label is unique, so the Service never selects a former leader too.
               labels='{"app": "primary", "leader-token": "'$LOCK_FENCING_TOKEN'"}'
               patch "pods/$HOSTNAME" '{"metadata": {"labels": '"$labels"'}}'
-              patch services/primary '{"spec": {"selector": '"$labels"'}}'
+              # Repeating the patch restores the selector of a recreated Service. exec stops the loop.
+              while :; do
+                patch services/primary '{"spec": {"selector": '"$labels"'}}' || true
+                sleep 5
+              done &
 
               # Replace the rest with: exec your-server --port 8080
               trap exit TERM
