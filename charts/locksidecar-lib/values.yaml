@@ -11,6 +11,22 @@ image:
   digest: ""
   pullPolicy: IfNotPresent
 
+store:
+  type: redis
+  kubernetes:
+    namespaces: []
+    serviceAccounts: []
+    leaseNamespace: "" # default: the release's namespace
+    otherLeases: []
+    createRBAC: true
+  postgres:
+    existingSecret: ""
+    urlKey: url
+    passwordKey: ""
+    listenURLKey: ""
+    tlsSecret: ""
+    schema: ""
+
 redis:
   mode: single
   addresses: []

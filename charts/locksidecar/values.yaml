@@ -36,10 +36,39 @@ guard:
   advice: [Warn, Audit]
 
 # The default lock store.
+store:
+  # -- Where locks are kept: `kubernetes` (Leases), `postgres`, `redis` or `etcd`. The last two use the values under `redis`.
+  type: redis
+  kubernetes:
+    # -- Namespaces whose pods may use locks. This or `store.kubernetes.serviceAccounts` is required.
+    namespaces: []
+    # -- Service accounts whose pods may use locks, as `NAMESPACE/NAME`, or as `NAME` in the release's namespace.
+    serviceAccounts: []
+    # -- Namespace of the Leases. It must exist. Defaults to the release's namespace.
+    leaseNamespace: ""
+    # -- Names of Leases in that namespace that these accounts may change although they are not locks.
+    otherLeases: []
+    # -- Create the Role, the RoleBinding and the policy that limits them to locks. Disable it to grant the permissions yourself.
+    createRBAC: true
+  postgres:
+    # -- Name of the Secret with the connection URL. Required. It must exist **in every namespace** that has labelled pods.
+    existingSecret: ""
+    # -- Key of the connection URL in `store.postgres.existingSecret`.
+    urlKey: url
+    # -- Key of the password in `store.postgres.existingSecret`. Empty uses the password in the URL.
+    passwordKey: ""
+    # -- Key of a second URL in `store.postgres.existingSecret`, which bypasses a connection pooler for `LISTEN`. Empty uses the first.
+    listenURLKey: ""
+    # -- Name of a Secret with TLS files, which is mounted at `/etc/locksidecar/tls`. Name the files in the URL: `sslmode=verify-full&sslrootcert=/etc/locksidecar/tls/ca.crt`.
+    tlsSecret: ""
+    # -- Schema of the lock tables. Defaults to `locksidecar`.
+    schema: ""
+
+# The connection to Redis or etcd.
 redis:
-  # -- Store type: `single`, `sentinel`, `cluster`, `redlock` (independent Redis servers) or `etcd`. With `etcd`, the address, credential and TLS values under `redis` apply to etcd.
+  # -- Topology: `single`, `sentinel`, `cluster`, `redlock` (independent Redis servers) or `etcd`. With `etcd`, the address, credential and TLS values under `redis` apply to etcd.
   mode: single
-  # -- **Required.** Addresses of the Redis server, the Sentinels, some Cluster nodes, all Redlock servers or all etcd members. The application's pods must be able to reach them. Example: `[redis.redis.svc:6379]`.
+  # -- **Required** for Redis and etcd. Addresses of the Redis server, the Sentinels, some Cluster nodes, all Redlock servers or all etcd members. The application's pods must be able to reach them. Example: `[redis.redis.svc:6379]`.
   addresses: []
   # -- Redis database number.
   db: 0
@@ -76,7 +105,7 @@ redis:
     # -- Verify only that the CA in `redis.tls.existingSecret` has signed the server's certificate, and not its host name. Use it for a certificate without subjectAltName.
     verifyCAOnly: false
 
-# -- Additional stores, by name. Each inherits the values of `redis` that apply to its mode, and overrides some. A pod or namespace selects one with the annotation `locksidecar.io/store`. Example: `{orders: {addresses: [redis.orders.svc:6379]}}`.
+# -- Additional stores, by name. Each has the keys of `store` and `redis`. It inherits the values that apply to it, except `store.type`. A pod or namespace selects one with the annotation `locksidecar.io/store`. Example: `{orders: {addresses: [redis.orders.svc:6379]}}`.
 stores: {}
 
 # Lock settings and defaults.
@@ -127,7 +156,7 @@ probes:
     waitForRedis: false
     # -- Seconds between probes.
     periodSeconds: 1
-    # -- Probe timeout in seconds.
+    # -- Probe timeout in seconds. The chart adds 4 s, because the probe starts a process.
     timeoutSeconds: 1
     # -- Number of consecutive failures after which the probe counts as failed.
     failureThreshold: 30

@@ -10,12 +10,12 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/admission/initializer"
 	"k8s.io/apiserver/pkg/admission/plugin/policy/mutating"
 	"k8s.io/apiserver/pkg/admission/plugin/policy/validating"
 	"k8s.io/apiserver/pkg/authentication/user"
-	"k8s.io/apiserver/pkg/authorization/authorizerfactory"
 	"k8s.io/apiserver/pkg/util/feature"
 	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/client-go/discovery"
@@ -34,6 +34,7 @@ import (
 type cluster struct {
 	mutate   *mutating.Plugin
 	validate *validating.Plugin
+	user     user.Info // who sends the requests
 }
 
 // schemaClient is a fake client that serves the OpenAPI schemas of the built-in kinds.
@@ -56,8 +57,8 @@ func installed(t *testing.T, v values) *cluster {
 func newCluster(t *testing.T, objects []runtime.Object) *cluster {
 	t.Helper()
 	client := schemaClient{fake.NewClientset(
-		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop"}},
-		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "lock-system"}},
+		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop", Labels: map[string]string{corev1.LabelMetadataName: "shop"}}},
+		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "lock-system", Labels: map[string]string{corev1.LabelMetadataName: "lock-system"}}},
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "orders", Annotations: map[string]string{"locksidecar.io/store": "orders"}}},
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "without-curl", Annotations: map[string]string{"locksidecar.io/bin": "true"}}},
 	)}
@@ -83,7 +84,7 @@ func newCluster(t *testing.T, objects []runtime.Object) *cluster {
 	factory := informers.NewSharedInformerFactory(client, 0)
 	stop := t.Context().Done()
 	server := initializer.New(client, dynamicfake.NewSimpleDynamicClient(scheme.Scheme), factory,
-		authorizerfactory.NewAlwaysAllowAuthorizer(), feature.DefaultFeatureGate, nil, stop, meta.NewDefaultRESTMapper(nil))
+		rbac(objects), feature.DefaultFeatureGate, nil, stop, meta.NewDefaultRESTMapper(nil))
 	for _, plugin := range []admission.Interface{mutate, validate} {
 		server.Initialize(plugin)
 		if err := admission.ValidateInitialization(plugin); err != nil {
@@ -93,7 +94,7 @@ func newCluster(t *testing.T, objects []runtime.Object) *cluster {
 
 	factory.Start(stop)
 	factory.WaitForCacheSync(stop)
-	return &cluster{mutate, validate}
+	return &cluster{mutate, validate, &user.DefaultInfo{Name: "test-user"}}
 }
 
 // admissionResult is the outcome of a create request.
@@ -133,7 +134,7 @@ func (c *cluster) create(t *testing.T, pod *corev1.Pod) *admissionResult {
 func (c *cluster) admit(t *testing.T, pod *corev1.Pod) (err error) {
 	t.Helper()
 	sidecartest.Eventually(t, "the plugin has loaded the OpenAPI schemas", func() bool {
-		err = c.mutate.Admit(t.Context(), attributesOf(nil, pod), admission.NewObjectInterfacesFromScheme(scheme.Scheme))
+		err = c.mutate.Admit(t.Context(), c.attributes(nil, pod), admission.NewObjectInterfacesFromScheme(scheme.Scheme))
 		return !apierrors.IsServiceUnavailable(err)
 	})
 	pod.TypeMeta = metav1.TypeMeta{} // decoding sets it, but the API server clears it
@@ -146,12 +147,13 @@ func (c *cluster) apply(t *testing.T, object runtime.Object) *admissionResult {
 	return c.update(t, nil, object)
 }
 
-// update runs the validating policies on an object that replaces old, if that is not nil.
+// update runs the validating policies on an object that replaces old. Old is nil
+// for a creation, and the object for a deletion.
 func (c *cluster) update(t *testing.T, old, object runtime.Object) *admissionResult {
 	t.Helper()
 	var result admissionResult
 	ctx := warning.WithWarningRecorder(t.Context(), &result)
-	result.denied = c.validate.Validate(ctx, auditRecorder{attributesOf(old, object), &result}, admission.NewObjectInterfacesFromScheme(scheme.Scheme))
+	result.denied = c.validate.Validate(ctx, auditRecorder{c.attributes(old, object), &result}, admission.NewObjectInterfacesFromScheme(scheme.Scheme))
 	return &result
 }
 
@@ -169,20 +171,27 @@ func (a auditRecorder) AddAnnotation(_, value string) error {
 	return nil
 }
 
-func attributesOf(old, object runtime.Object) admission.Attributes {
+func kindOf(object runtime.Object) schema.GroupVersionKind {
 	kinds, _, err := scheme.Scheme.ObjectKinds(object)
 	if err != nil {
 		panic(err)
 	}
-	resource, _ := meta.UnsafeGuessKindToResource(kinds[0])
-	named := object.(metav1.Object)
+	return kinds[0]
+}
 
-	operation := admission.Create
-	if old != nil {
-		operation = admission.Update
+func (c *cluster) attributes(old, object runtime.Object) admission.Attributes {
+	operation, subject := admission.Update, object
+	switch {
+	case old == nil:
+		operation = admission.Create
+	case object == nil:
+		operation, subject = admission.Delete, old
 	}
-	return admission.NewAttributesRecord(object, old, kinds[0], named.GetNamespace(), named.GetName(),
-		resource, "", operation, nil, false, &user.DefaultInfo{Name: "test-user"})
+
+	resource, _ := meta.UnsafeGuessKindToResource(kindOf(subject))
+	named := subject.(metav1.Object)
+	return admission.NewAttributesRecord(object, old, kindOf(subject), named.GetNamespace(), named.GetName(),
+		resource, "", operation, nil, false, c.user)
 }
 
 // pod parses a partial pod manifest. It defaults to the inject label and one
@@ -220,6 +229,7 @@ func (c *cluster) checkMutation(t *testing.T, pod, want *corev1.Pod) {
 	}
 
 	delete(result.pod.Labels, "locksidecar.io/store") // covered by stores_test.go
+	delete(result.pod.Labels, releaseLabel)           // covered by alert_test.go
 	want.Namespace = result.pod.Namespace
 	if diff := cmp.Diff(want, result.pod, cmpopts.EquateEmpty()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

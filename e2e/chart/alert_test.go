@@ -23,6 +23,9 @@ type target struct {
 	annotation string // NAME=VALUE, with the name as Prometheus spells it
 }
 
+// releaseLabel names the Helm release that injected a pod's sidecar.
+const releaseLabel = "status.locksidecar.io/release"
+
 // In each case, the two pods have different scopes, so they do not share locks.
 func TestAlertForMovedLocks(t *testing.T) {
 	objects := install(t, chartDir, ciValues(t)["everything"])
@@ -30,6 +33,7 @@ func TestAlertForMovedLocks(t *testing.T) {
 	rules := ofType[*monitoringv1.PrometheusRule](objects)[0].Spec.Groups[0].Rules
 	alert := rules[slices.IndexFunc(rules, func(r monitoringv1.Rule) bool { return r.Alert == "LocksidecarLocksInTwoPlaces" })]
 
+	release := newCluster(t, objects).create(t, pod(t, "")).pod.Labels[releaseLabel]
 	web := target{"shop", "ReplicaSet/web-5d4f", "default-1", ""}
 	for name, tt := range map[string]struct {
 		pods  []target
@@ -47,7 +51,7 @@ func TestAlertForMovedLocks(t *testing.T) {
 	} {
 		var series []labels.Labels
 		for i, pod := range tt.pods {
-			series = append(series, configInfo(monitor, pod, strconv.Itoa(i)))
+			series = append(series, configInfo(monitor, pod, release, strconv.Itoa(i)))
 		}
 		if got := evaluate(t, alert.Expr.String(), series); (len(got) > 0) != tt.fires {
 			t.Errorf("%s: alerts = %v, want an alert: %t", name, got, tt.fires)
@@ -55,16 +59,25 @@ func TestAlertForMovedLocks(t *testing.T) {
 	}
 
 	updated := target{"shop", "ReplicaSet/web-7c9b", "default-1", ""}
-	rollout := []labels.Labels{configInfo(monitor, web, "same"), configInfo(monitor, updated, "same")}
+	rollout := []labels.Labels{configInfo(monitor, web, release, "same"), configInfo(monitor, updated, release, "same")}
 	if got := evaluate(t, alert.Expr.String(), rollout); len(got) > 0 {
 		t.Errorf("ordinary rollout: alerts = %v, want none", got)
+	}
+
+	mail := target{"mail", "StatefulSet/mail", "default-2", ""}
+	twoReleases := []labels.Labels{configInfo(monitor, web, release, "1"), configInfo(monitor, mail, "another", "2")}
+	if got := evaluate(t, alert.Expr.String(), twoReleases); len(got) > 0 {
+		t.Errorf("two releases with a store each: alerts = %v, want none", got)
 	}
 }
 
 // configInfo returns the pod's locksidecar_config_info series after the monitor's relabeling.
-func configInfo(monitor *monitoringv1.PodMonitor, pod target, scope string) labels.Labels {
+func configInfo(monitor *monitoringv1.PodMonitor, pod target, release, scope string) labels.Labels {
 	series := labels.NewBuilder(labels.FromStrings("__name__", "locksidecar_config_info", "scope", scope, "namespace", pod.namespace))
 	series.Set("locksidecar_io_store", pod.storeID)
+	if pod.storeID != "" {
+		series.Set("__meta_kubernetes_pod_label_"+strings.NewReplacer(".", "_", "/", "_").Replace(releaseLabel), release)
+	}
 
 	kind, name, _ := strings.Cut(pod.controller, "/")
 	series.Set("__meta_kubernetes_pod_controller_kind", kind)

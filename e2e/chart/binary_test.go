@@ -39,6 +39,8 @@ func run(t *testing.T, c corev1.Container, dir string, args ...string) (int, str
 	return command.ProcessState.ExitCode(), string(out)
 }
 
+const postgresURL = "postgres://locks@127.0.0.1:1/app"
+
 // secrets creates a directory with the Secret keys that the ci values files refer to.
 func secrets(t *testing.T) (dir string) {
 	t.Helper()
@@ -49,6 +51,7 @@ func secrets(t *testing.T) (dir string) {
 
 	for name, content := range map[string][]byte{
 		"user": text, "password": text, "sentinel-user": text, "sentinel-password": text, "ca.crt": ca.CertPEM, "tls.crt": cert, "tls.key": key,
+		"token": text, "url": []byte(postgresURL),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			t.Fatal(err)
@@ -57,12 +60,31 @@ func secrets(t *testing.T) (dir string) {
 	return dir
 }
 
+// withKubeletEnv returns the container's variables with a value for those from a
+// Secret. A sidecar that uses Leases also gets an API server address and dir's token.
+func withKubeletEnv(c corev1.Container, dir string) []corev1.EnvVar {
+	vars := slices.Clone(c.Env)
+	for i, e := range vars {
+		if e.ValueFrom != nil && e.ValueFrom.SecretKeyRef != nil {
+			vars[i].Value = postgresURL
+		}
+	}
+	if env(c)["STORE"] != "kubernetes" {
+		return vars
+	}
+	return append(vars,
+		corev1.EnvVar{Name: "KUBERNETES_SERVICE_HOST", Value: "127.0.0.1"},
+		corev1.EnvVar{Name: "KUBERNETES_SERVICE_PORT", Value: "1"},
+		corev1.EnvVar{Name: "LOCKSIDECAR_KUBERNETES_CREDENTIALS_DIR", Value: dir})
+}
+
 // exec --direct loads all settings. It exits with code 2 if one is invalid, and
 // otherwise with code 69, because no server listens at these addresses.
 func TestBinaryAcceptsRenderedSettings(t *testing.T) {
 	dir := secrets(t)
 	for name, v := range ciValues(t) {
-		addresses := v["redis"].(map[string]any)["addresses"].([]any)
+		redis, _ := v["redis"].(map[string]any)
+		addresses, _ := redis["addresses"].([]any)
 		for i := range addresses {
 			addresses[i] = fmt.Sprintf("127.0.0.%d:1", i+1)
 		}
@@ -70,6 +92,7 @@ func TestBinaryAcceptsRenderedSettings(t *testing.T) {
 		native := installed(t, v.with("injector.enabled", true)).create(t, pod(t, "")).pod.Spec.InitContainers[0]
 		classic := libraryPod(t, v.with("form", "classic")).Spec.Containers[1]
 		for _, c := range []corev1.Container{native, classic} {
+			c.Env = withKubeletEnv(c, dir)
 			if code, out := run(t, c, dir, "exec", "--direct", "-n", "key", "--", "/locksidecar", "version"); code != 69 || strings.Contains(out, "is not a known setting") {
 				t.Errorf("%s: exit code = %d, want 69 and no unknown settings:\n%s", name, code, out)
 			}

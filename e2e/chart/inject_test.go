@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/pod-security-admission/api"
 	"k8s.io/pod-security-admission/policy"
 )
@@ -145,6 +146,22 @@ func TestInjectsBinary(t *testing.T) {
 	}
 }
 
+func TestBinaryVolumeJoinsSafeToEvictList(t *testing.T) {
+	c := installed(t, minimal())
+	const name = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
+	for before, want := range map[string]string{
+		"":                      "locksidecar-bin",
+		"cache,tmp":             "cache,tmp,locksidecar-bin",
+		"cache,locksidecar-bin": "cache,locksidecar-bin",
+	} {
+		app := pod(t, "", "bin", "true")
+		app.Annotations[name] = before
+		if got := c.create(t, app).pod.Annotations[name]; got != want {
+			t.Errorf("the list %q became %q, want %q", before, got, want)
+		}
+	}
+}
+
 func TestBinaryAsImageVolume(t *testing.T) {
 	c := installed(t, minimal().with("binVolume", "image"))
 	c.checkMutation(t, pod(t, ""), withSidecar(t, pod(t, ""), minimal()))
@@ -200,8 +217,14 @@ func TestPreservesPodLevelResources(t *testing.T) {
 
 	for before, after := range map[string]string{limits: guaranteed, guaranteed: guaranteed, requests: requests, mixed: mixed} {
 		want := withSidecar(t, pod(t, after), minimal())
-		want.Spec.InitContainers[0].Resources = corev1.ResourceRequirements{}
+		// A LimitRange would replace a missing request with its default, for which the pod may have no room.
+		zero := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("0")}
+		if after == guaranteed {
+			zero[corev1.ResourceMemory] = resource.MustParse("0")
+		}
+		want.Spec.InitContainers[0].Resources = corev1.ResourceRequirements{Requests: zero}
 		c.checkMutation(t, pod(t, before), want)
+		c.create(t, pod(t, before)).checkWarning(t, "")
 	}
 
 	// An annotation still gives the sidecar its own resources.

@@ -9,6 +9,7 @@ import (
 	v3util "helm.sh/helm/v3/pkg/chartutil"
 	v3engine "helm.sh/helm/v3/pkg/engine"
 	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 )
 
 func TestInstallsOnlyAdmissionPolicies(t *testing.T) {
@@ -18,7 +19,7 @@ func TestInstallsOnlyAdmissionPolicies(t *testing.T) {
 			kinds[object.GetObjectKind().GroupVersionKind().Kind]++
 		}
 	}
-	want := map[string]int{"MutatingAdmissionPolicy": 1, "MutatingAdmissionPolicyBinding": 1, "ValidatingAdmissionPolicy": 5, "ValidatingAdmissionPolicyBinding": 9}
+	want := map[string]int{"MutatingAdmissionPolicy": 1, "MutatingAdmissionPolicyBinding": 1, "ValidatingAdmissionPolicy": 6, "ValidatingAdmissionPolicyBinding": 10}
 	if diff := cmp.Diff(want, kinds); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
@@ -84,6 +85,14 @@ func TestInvalidValues(t *testing.T) {
 		"an invalid additional store":        {minimal().with("stores.orders.addresses", []any{}), "stores.orders.addresses is required"},
 		"a guard that a cluster inherits":    {minimal().with("redis.restartGuard", "30s").with("stores.orders.mode", "cluster"), "stores.orders.restartGuard cannot be set with stores.orders.mode=cluster"},
 		"an error that a store inherits":     {minimal().with("redis.tls.certKey", "tls.crt").with("stores.a.db", 1), "redis.tls.certKey and"},
+		"Leases for nobody":                  {values{}.with("store.type", "kubernetes"), "--set 'store.kubernetes.namespaces={default}'"},
+		"a prefix that no Lease can have":    {leases().with("locks.keyPrefix", "Shop/"), "locks.keyPrefix starts the names of Leases"},
+		"a store in extraEnv":                {minimal().with("extraEnv.LOCKSIDECAR_STORE", "kubernetes"), "Set store.type"},
+		"a type under redis":                 {minimal().with("redis.type", "kubernetes"), "type"},
+		"a named store without its type":     {leases().with("stores.a.kubernetes.leaseNamespace", "a"), "no effect without stores.a.type=kubernetes"},
+		"PostgreSQL without a Secret":        {minimal().with("stores.a.type", "postgres"), "stores.a.postgres.existingSecret and"},
+		"a PostgreSQL URL as a value":        {postgres().with("store.postgres.url", "postgres://a:b@c/d"), "url"},
+		"a PostgreSQL URL in extraEnv":       {postgres().with("extraEnv.LOCKSIDECAR_POSTGRES_URL", "postgres://a:b@c/d"), "must not contain a PostgreSQL URL"},
 		"a misspelt security setting":        {minimal().with("securityContext.runAsUsr", 1), "runAsUsr"},
 	} {
 		if _, err := helm(chartDir, tt.v, kube); err == nil || !strings.Contains(err.Error(), tt.want) {
@@ -110,6 +119,11 @@ func TestReusedValues(t *testing.T) {
 
 	oldSettings := minimal().with("locks.state.enabled", true).with("resources.burstable.limits.memory", "64Mi")
 	newCluster(t, decodeFiles(t, files)).checkMutation(t, pod(t, ""), withSidecar(t, pod(t, ""), oldSettings))
+
+	// The old defaults lack the values of the newer stores.
+	if got := ofType[*rbacv1.RoleBinding](decodeFiles(t, helmTemplate(t, chart, leases()))); len(got) != 1 {
+		t.Errorf("with store.type=kubernetes, got %d RoleBindings, want 1", len(got))
+	}
 }
 
 func TestHelmTemplateOmitsTestPods(t *testing.T) {
@@ -177,11 +191,43 @@ func TestNotes(t *testing.T) {
 	}
 }
 
+func TestNotesWarnAboutMoves(t *testing.T) {
+	extraEnv := func(v values, name, value string) values { return v.with("extraEnv.LOCKSIDECAR_"+name, value) }
+	for name, tt := range map[string]struct {
+		before, after values
+		moves         bool
+	}{
+		"Redis to Leases":               {minimal(), leases(), true},
+		"Leases to PostgreSQL":          {leases(), postgres(), true},
+		"Leases in another namespace":   {leases(), leases().with("store.kubernetes.leaseNamespace", "shop"), true},
+		"Leases for more namespaces":    {leases(), leases().with("store.kubernetes.namespaces", []any{"shop", "mail"}), false},
+		"an unused Redis address":       {leases(), leases().with("redis.addresses", []any{"redis:6379"}), false},
+		"another PostgreSQL Secret":     {postgres(), postgres().with("store.postgres.existingSecret", "other"), true},
+		"another schema":                {postgres(), postgres().with("store.postgres.schema", "other"), true},
+		"etcd by type instead of mode":  {minimal().with("redis.mode", "etcd"), minimal().with("store.type", "etcd"), false},
+		"a database in extraEnv":        {minimal(), extraEnv(minimal(), "REDIS_DB", "3"), true},
+		"an address in extraEnv":        {minimal(), extraEnv(minimal(), "REDIS_ADDRS", "other:6379"), true},
+		"an empty prefix in extraEnv":   {minimal(), extraEnv(minimal(), "KEY_PREFIX", ""), true},
+		"a Lease prefix in extraEnv":    {leases(), extraEnv(leases(), "KEY_PREFIX", "shop:"), true},
+		"a schema in extraEnv":          {postgres(), extraEnv(postgres(), "POSTGRES_SCHEMA", "other"), true},
+		"the same database in extraEnv": {minimal().with("redis.db", 3), extraEnv(minimal(), "REDIS_DB", "3"), false},
+		"a limit in extraEnv":           {minimal(), extraEnv(minimal(), "MAX_HELD", "5"), false},
+	} {
+		files, err := helm(chartDir, tt.after, kube, install(t, chartDir, tt.before)...)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if notes := files["locksidecar/templates/NOTES.txt"]; strings.Contains(notes, "WARNING: the store default has changed") != tt.moves {
+			t.Errorf("%s: got notes\n%s\nwant a warning: %t", name, notes, tt.moves)
+		}
+	}
+}
+
 // The library chart has its own copy of the defaults.
 func TestChartsHaveEqualDefaults(t *testing.T) {
 	var chartValues, libraryValues values
 	readYAML(t, chartDir+"/values.yaml", &chartValues)
-	readYAML(t, "../../charts/locksidecar-lib/values.yaml", &libraryValues)
+	readYAML(t, libraryDir+"/values.yaml", &libraryValues)
 	for key, value := range libraryValues {
 		if diff := cmp.Diff(chartValues[key], value); diff != "" && key != "form" && key != "bin" {
 			t.Errorf("%s (-locksidecar +locksidecar-lib):\n%s", key, diff)

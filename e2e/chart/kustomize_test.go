@@ -53,7 +53,7 @@ func kustomize(t *testing.T, files map[string]string) []runtime.Object {
 // manifest returns a workload as YAML, with the component's label and annotation.
 func manifest(t *testing.T, workload runtime.Object, inject, bin bool) string {
 	t.Helper()
-	workload.GetObjectKind().SetGroupVersionKind(attributesOf(nil, workload).GetKind())
+	workload.GetObjectKind().SetGroupVersionKind(kindOf(workload))
 	workload.(metav1.Object).SetLabels(map[string]string{"locksidecar.io/inject": fmt.Sprint(inject)})
 	workload.(metav1.Object).SetAnnotations(map[string]string{"locksidecar.io/bin": fmt.Sprint(bin)})
 	text, err := yaml.Marshal(workload)
@@ -77,6 +77,7 @@ func withComponent(t *testing.T, app *corev1.Pod, bin bool) corev1.PodSpec {
 	sidecar.Env = slices.DeleteFunc(sidecar.Env, func(e corev1.EnvVar) bool {
 		return slices.Contains(omitted, strings.TrimPrefix(e.Name, "LOCKSIDECAR_")+"="+e.Value)
 	})
+	sidecar.VolumeMounts = append(sidecar.VolumeMounts, corev1.VolumeMount{Name: "locksidecar-redis", MountPath: "/etc/locksidecar/secret", ReadOnly: true})
 	sidecar.EnvFrom = []corev1.EnvFromSource{{ConfigMapRef: &corev1.ConfigMapEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "locksidecar"}}}}
 	return spec
 }
@@ -173,7 +174,7 @@ spec:
 `
 
 func TestDocumentedKustomizations(t *testing.T) {
-	top := strings.Replace(documented(t, "configMapGenerator"), "deployment.yaml", "chart", 1)
+	top := strings.Replace(documented(t, "LOCKSIDECAR_REDIS_ADDRS"), "deployment.yaml", "chart", 1)
 	built := kustomize(t, map[string]string{
 		"chart/rendered.yaml":      renderedChart,
 		"chart/kustomization.yaml": documented(t, "rendered.yaml"),
@@ -203,5 +204,39 @@ func TestSidecarPatchWithoutComponent(t *testing.T) {
 	want.Containers[0].Env = nil
 	if diff := cmp.Diff(want, templateOf(built[0]).Spec, ignoreOrder); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// Kubernetes expands $(LOCKSIDECAR_URL) only in variables that follow it.
+func TestComponentPutsURLFirst(t *testing.T) {
+	const uses = `{name: LOCK, value: "$(LOCKSIDECAR_URL)/locks/a"}, {name: A, value: "$(LOCK)"}`
+	app := pod(t, `spec:
+  initContainers: [{name: migrate, env: [`+uses+`]}]
+  containers: [{env: [`+uses+`]}, {name: helper, env: [`+uses+`, {name: LOCKSIDECAR_URL, value: old}]}]`)
+	want := withSidecar(t, pod(t, "spec: {containers: [{env: ["+uses+"]}]}"), minimal()).Spec.Containers[0].Env
+
+	for _, workload := range workloads(app) {
+		built := kustomize(t, map[string]string{"kustomization.yaml": useComponent, "app.yaml": manifest(t, workload, true, false)})
+		spec := templateOf(built[0]).Spec
+		for _, c := range slices.Concat(spec.InitContainers[1:], spec.Containers) {
+			if diff := cmp.Diff(want, c.Env); diff != "" {
+				t.Errorf("%T, container %s (-want +got):\n%s", workload, c.Name, diff)
+			}
+		}
+	}
+}
+
+// Kustomize cannot make a change depend on the pod's resources, so the chart's policy warns.
+func TestComponentWithPodLevelResources(t *testing.T) {
+	c := installed(t, minimal())
+	const limits = "limits: {cpu: 500m, memory: 512Mi}"
+	for spec, want := range map[string]string{
+		"resources: {" + limits + "}": "requests for cpu and memory, which would have defaulted to its limits; set resources.requests",
+		"resources: {" + limits + "}, containers: [{resources: {requests: {cpu: 50m}}}]": "requests for memory,",
+		"resources: {" + limits + ", requests: {cpu: 500m, memory: 512Mi}}":              "",
+	} {
+		app := manifest(t, workloads(pod(t, "spec: {"+spec+"}"))[0], true, true)
+		built := kustomize(t, map[string]string{"kustomization.yaml": useComponent, "app.yaml": app})
+		t.Run(spec, func(t *testing.T) { c.apply(t, built[0]).checkWarning(t, want) })
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -102,5 +103,67 @@ func TestVerifyCAOnlyReachesOnlyRedisStores(t *testing.T) {
 		if env := result.pod.Spec.InitContainers[0].Env; slices.Contains(env, setting) != want {
 			t.Errorf("store %s: env = %v, want %s set: %t", store, env, setting.Name, want)
 		}
+	}
+}
+
+// A new ID for the same store would make an upgrade look like a move.
+func TestStoreIDIsStable(t *testing.T) {
+	const want = "default-af9393da" // from the chart of version 0.3.0
+	if got := installed(t, minimal()).create(t, pod(t, "")).pod.Labels["locksidecar.io/store"]; got != want {
+		t.Errorf("store ID = %s, want %s", got, want)
+	}
+}
+
+// postgres returns the required values for PostgreSQL.
+func postgres() values {
+	return values{}.with("store.type", "postgres").with("store.postgres.existingSecret", "database")
+}
+
+func TestStoresOfDifferentTypes(t *testing.T) {
+	c := installed(t, leases().with("redis.existingSecret", "login").
+		with("stores.cache.addresses", []any{"redis:6379"}).
+		with("stores.orders", postgres()["store"]).
+		with("stores.local.type", "kubernetes").with("stores.local.kubernetes.leaseNamespace", "shop"))
+
+	for store, equivalent := range map[string]values{
+		"default": leases(),
+		"cache":   minimal().with("redis.addresses", []any{"redis:6379"}).with("redis.existingSecret", "login"),
+		"orders":  postgres(),
+		"local":   leases().with("store.kubernetes.leaseNamespace", "shop"),
+	} {
+		app := pod(t, "", "store", store)
+		t.Run(store, func(t *testing.T) { c.checkMutation(t, app, withSidecar(t, app, equivalent)) })
+	}
+
+	// A namespace may set these for its pods that use Redis.
+	app := pod(t, "", "redis-secret", "login", "redis-tls-secret", "certs")
+	c.checkMutation(t, app, withSidecar(t, app, leases()))
+}
+
+func TestPostgresCredentialsComeFromSecrets(t *testing.T) {
+	spec := installed(t, ciValues(t)["postgres"]).create(t, pod(t, "")).pod.Spec
+	sidecar := spec.InitContainers[0]
+
+	secretAt := map[string]string{}
+	for i, mount := range sidecar.VolumeMounts {
+		secretAt[mount.MountPath] = spec.Volumes[i].Secret.SecretName
+	}
+	want := map[string]string{"/etc/locksidecar/postgres": "locksidecar-database", "/etc/locksidecar/tls": "database-ca"}
+	if diff := cmp.Diff(want, secretAt); diff != "" {
+		t.Errorf("mounted Secrets (-want +got):\n%s", diff)
+	}
+
+	for name, want := range map[string]string{
+		"STORE": "postgres", "POSTGRES_SCHEMA": "locks",
+		"POSTGRES_URL_FILE": "/etc/locksidecar/postgres/url", "POSTGRES_PASSWORD_FILE": "/etc/locksidecar/postgres/password",
+	} {
+		if got := env(sidecar)[name]; got != want {
+			t.Errorf("LOCKSIDECAR_%s = %q, want %q", name, got, want)
+		}
+	}
+
+	listen := sidecar.Env[slices.IndexFunc(sidecar.Env, func(e corev1.EnvVar) bool { return e.Name == "LOCKSIDECAR_POSTGRES_LISTEN_URL" })]
+	if from := listen.ValueFrom.SecretKeyRef; from.Name != "locksidecar-database" || from.Key != "listen-url" {
+		t.Errorf("the URL for LISTEN comes from %+v, want the key listen-url of locksidecar-database", from)
 	}
 }

@@ -34,7 +34,7 @@ func TestKubernetesVersions(t *testing.T) {
 // An API server accepts a new policy only if the previous minor version can
 // compile its expressions too.
 func TestCELCompilesOnOldestVersions(t *testing.T) {
-	objects := install(t, chartDir, ciValues(t)["everything"])
+	objects := install(t, chartDir, ciValues(t)["everything"].with("stores.leases", ciValues(t)["kubernetes"]["store"]))
 	for _, p := range ofType[*admissionv1.ValidatingAdmissionPolicy](objects) { // v1 in 1.30
 		all := append(p.Spec.Variables, variables(p.Spec.MatchConditions)...)
 		for _, v := range p.Spec.Validations {
@@ -69,7 +69,7 @@ func compile(t *testing.T, minor uint, expressions []admissionv1.Variable) {
 
 	for _, e := range expressions {
 		result := compiler.CompileAndStoreVariable(&validating.Variable{Name: e.Name, Expression: e.Expression},
-			cel.OptionalVariableDeclarations{HasPatchTypes: true}, environment.NewExpressions)
+			cel.OptionalVariableDeclarations{HasPatchTypes: true, HasAuthorizer: true}, environment.NewExpressions)
 		if result.Error != nil && e.Expression != "" {
 			t.Errorf("%v in\n%s", result.Error, e.Expression)
 		}

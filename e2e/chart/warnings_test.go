@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 )
 
@@ -95,4 +97,43 @@ func TestMisplacedNamespaceLabels(t *testing.T) {
 		c := installed(t, minimal().with("injector.namespaceSelector.matchLabels", map[string]any{"locksidecar.io/inject": "true"}))
 		c.apply(t, namespace(t, "labels: {locksidecar.io/inject: 'true'}")).checkWarning(t, "")
 	})
+}
+
+func TestInvalidNamespaceAnnotations(t *testing.T) {
+	c := installed(t, twoStores())
+	for annotation, want := range map[string]string{
+		"locksidecar.io/ttl: '10'":      "locksidecar.io/ttl must be a duration",
+		"locksidecar.io/ttl: 25h":       "exceeds the store's maximum",
+		"locksidecar.io/max-hold: 5s":   "shorter than the TTL",
+		"locksidecar.io/tll: 10s":       "unknown annotation locksidecar.io/tll",
+		"locksidecar.io/store: order":   "one of the configured stores",
+		"locksidecar.io/cpu-limit: lot": "must be a quantity",
+		"locksidecar.io/ttl: 10s":       "",
+	} {
+		t.Run(annotation, func(t *testing.T) {
+			c.apply(t, namespace(t, "annotations: {"+annotation+"}")).checkWarning(t, want)
+		})
+	}
+
+	t.Run("the namespace belongs to another release", func(t *testing.T) {
+		c := installed(t, minimal().with("injector.namespaceSelector.matchLabels.team", "mail"))
+		c.apply(t, namespace(t, "annotations: {locksidecar.io/store: orders}")).checkWarning(t, "")
+	})
+}
+
+func TestAnnotationOnWorkload(t *testing.T) {
+	c := installed(t, twoStores())
+	annotations := map[string]string{"locksidecar.io/store": "orders"}
+	const misplaced = "locksidecar.io/store has no effect on a workload; move it to the pod template"
+
+	for want, app := range map[string]*corev1.Pod{misplaced: pod(t, ""), "": pod(t, "", "store", "orders")} {
+		for _, workload := range workloads(app) {
+			workload.(metav1.Object).SetAnnotations(annotations)
+			c.apply(t, workload).checkWarning(t, want)
+		}
+	}
+
+	cronJob := ofType[*batchv1.CronJob](workloads(pod(t, "")))[0]
+	cronJob.Spec.JobTemplate.Annotations = annotations
+	c.apply(t, cronJob).checkWarning(t, misplaced)
 }

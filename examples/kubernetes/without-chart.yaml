@@ -16,7 +16,7 @@ spec:
       terminationGracePeriodSeconds: 30
       initContainers:
         - name: locksidecar
-          image: ghcr.io/locksidecar/locksidecar:0.1.0
+          image: ghcr.io/locksidecar/locksidecar:0.4.0
           imagePullPolicy: IfNotPresent
           restartPolicy: Always # a native sidecar: it starts first and stops last
           env:
@@ -37,9 +37,9 @@ spec:
           ports:
             - {name: lock-admin, containerPort: 5626, protocol: TCP}
           startupProbe:
-            httpGet: {path: /startupz, port: lock-admin}
+            exec: {command: [/locksidecar, wait, --max=0s]}
             periodSeconds: 1
-            timeoutSeconds: 1
+            timeoutSeconds: 5
             failureThreshold: 30
           resources:
             requests: {cpu: 10m, memory: 24Mi}
@@ -56,7 +56,7 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
         # Copies the binary to a volume that the application mounts.
         - name: locksidecar-bin
-          image: ghcr.io/locksidecar/locksidecar:0.1.0
+          image: ghcr.io/locksidecar/locksidecar:0.4.0
           imagePullPolicy: IfNotPresent
           args: [install, /opt/locksidecar]
           resources:

@@ -16,3 +16,6 @@ fixedEnv:
 workloads:
   spec.template: [Deployment, StatefulSet, DaemonSet, Job]
   spec.jobTemplate.spec.template: [CronJob]
+
+# How many containers and init containers of a pod can use $(LOCKSIDECAR_URL) in their variables.
+containersWithURLFirst: 8

@@ -37,7 +37,7 @@ patch: |
               envFrom:
               - configMapRef:
                   name: locksidecar
-              image: ghcr.io/locksidecar/locksidecar:0.1.0
+              image: ghcr.io/locksidecar/locksidecar:0.4.0
               imagePullPolicy: IfNotPresent
               name: locksidecar
               ports:
@@ -64,15 +64,20 @@ patch: |
                 seccompProfile:
                   type: RuntimeDefault
               startupProbe:
+                exec:
+                  command:
+                  - /locksidecar
+                  - wait
+                  - --max=0s
                 failureThreshold: 30
-                httpGet:
-                  path: /startupz
-                  port: lock-admin
                 periodSeconds: 1
-                timeoutSeconds: 1
+                timeoutSeconds: 5
               terminationMessagePolicy: FallbackToLogsOnError
               volumeMounts:
               - mountPath: /etc/locksidecar/redis
+                name: locksidecar-redis
+                readOnly: true
+              - mountPath: /etc/locksidecar/secret
                 name: locksidecar-redis
                 readOnly: true
             volumes:
@@ -118,7 +123,7 @@ patch: |
           envFrom:
           - configMapRef:
               name: locksidecar
-          image: ghcr.io/locksidecar/locksidecar:0.1.0
+          image: ghcr.io/locksidecar/locksidecar:0.4.0
           imagePullPolicy: IfNotPresent
           name: locksidecar
           ports:
@@ -145,15 +150,20 @@ patch: |
             seccompProfile:
               type: RuntimeDefault
           startupProbe:
+            exec:
+              command:
+              - /locksidecar
+              - wait
+              - --max=0s
             failureThreshold: 30
-            httpGet:
-              path: /startupz
-              port: lock-admin
             periodSeconds: 1
-            timeoutSeconds: 1
+            timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
           - mountPath: /etc/locksidecar/redis
+            name: locksidecar-redis
+            readOnly: true
+          - mountPath: /etc/locksidecar/secret
             name: locksidecar-redis
             readOnly: true
         volumes:

@@ -8,6 +8,7 @@ resources:
 transformers:
   - add-placeholder.yaml
   - add-entries.yaml
+  - prepend-url.yaml
   - remove-temporary.yaml
   - add-bin.yaml
   - add-sidecar.yaml

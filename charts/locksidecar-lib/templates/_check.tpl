@@ -1,6 +1,6 @@
 {{/*
 Validates the rules that the JSON schema cannot express. Each entry is (invalid, message).
-If .storeName is set, .redis is that entry of stores, and the message names it.
+If .storeName is set, .store and .redis are that entry of stores, and the message names it.
 */}}
 {{- define "locksidecar._check" -}}
 {{- $servers := len .redis.addresses -}}
@@ -8,8 +8,16 @@ If .storeName is set, .redis is that entry of stores, and the message names it.
 {{- $maxTTL := include "locksidecar._maxTTL" . -}}
 {{- $maxHold := include "locksidecar._ms" .locks.maxHold | int -}}
 {{- $mode := .termination.mode | default (ternary "release" "guarded" (eq (toString .form) "classic")) -}}
+{{- $kubernetes := ternary .store.kubernetes dict (eq .store.type "kubernetes") -}}
+{{- $postgres := ternary .store.postgres dict (eq .store.type "postgres") -}}
+{{- $keyPrefix := dig "LOCKSIDECAR_KEY_PREFIX" .locks.keyPrefix .extraEnv | replace "$(POD_NAMESPACE)" "namespace" -}}
 {{- range list
-  (list (eq $servers 0) "redis.addresses is required. Use an address that the application's pods can reach, for example --set 'redis.addresses={redis.redis.svc:6379}'")
+  (list (and .redis.mode (eq $servers 0)) "redis.addresses is required. Use an address that the application's pods can reach, for example --set 'redis.addresses={redis.redis.svc:6379}'. To keep the locks in the cluster's Leases instead, set store.type=kubernetes")
+  (list (and $kubernetes.createRBAC (not $kubernetes.namespaces) (not $kubernetes.serviceAccounts)) "store.type=kubernetes needs to know which pods may use locks. Name their namespaces with --set 'store.kubernetes.namespaces={default}', or their service accounts with --set 'store.kubernetes.serviceAccounts={NAMESPACE/NAME}'")
+  (list (and $kubernetes (not (regexMatch (include "locksidecar._leasePrefixPattern" .) $keyPrefix))) "locks.keyPrefix starts the names of Leases with store.type=kubernetes, so it must consist of lowercase letters and digits, separated by single colons, hyphens or dots")
+  (list (and $postgres (not (and $postgres.existingSecret $postgres.urlKey))) "store.postgres.existingSecret and store.postgres.urlKey are required with store.type=postgres. They name the Secret and its key that contain the connection URL")
+  (list (pick .extraEnv "LOCKSIDECAR_POSTGRES_URL" "LOCKSIDECAR_POSTGRES_LISTEN_URL") "extraEnv must not contain a PostgreSQL URL, because values and pod specifications are not secret. Put it in the Secret store.postgres.existingSecret")
+  (list (pick .extraEnv "LOCKSIDECAR_STORE" "LOCKSIDECAR_KUBERNETES_NAMESPACE") "extraEnv must not select the store or the namespace of its Leases, because volumes and permissions depend on them. Set store.type and store.kubernetes.leaseNamespace")
   (list (and (eq .redis.mode "single") (gt $servers 1)) "redis.addresses must have exactly one address with redis.mode=single. For several servers, set redis.mode to sentinel, cluster, redlock or etcd")
   (list (and (eq .redis.mode "redlock") (or (lt $servers 3) (gt $servers 15) (eq (mod $servers 2) 0))) "redis.addresses must list an odd number of independent servers, from 3 to 15, with redis.mode=redlock")
   (list (and (eq .redis.mode "redlock") .redis.minReplicas) "redis.minReplicas cannot be set with redis.mode=redlock, which stores each lock on a majority of servers instead of on replicas")
@@ -29,13 +37,16 @@ If .storeName is set, .redis is that entry of stores, and the message names it.
   (list (eq (int .api.port) (int .admin.port)) "api.port and admin.port must be different")
 -}}
 {{- if and (first .) $.storeName -}}
-{{- $message := regexReplaceAll `(^|[ '])redis[.]` (last .) (printf "${1}stores.%s." $.storeName) -}}
-{{- fail (printf "%s. The store %s inherits the values that it does not set from redis" $message $.storeName) -}}
+{{- $message := regexReplaceAll `(^|[ '])(redis|store)[.]` (last .) (printf "${1}stores.%s." $.storeName) -}}
+{{- fail (printf "%s. The store %s inherits the values that it does not set from store and redis" $message $.storeName) -}}
 {{- else if first . -}}
 {{- fail (last .) -}}
 {{- end -}}
 {{- end -}}
 {{- end }}
+
+{{/* The key prefixes that can start the name of a Lease. */}}
+{{- define "locksidecar._leasePrefixPattern" }}^([a-z0-9]+[-.:])*[a-z0-9]*${{ end }}
 
 {{/* The longest TTL that the sidecar accepts: LOCKSIDECAR_MAX_TTL, or the restart guard if that is shorter. */}}
 {{- define "locksidecar._maxTTL" -}}

@@ -7,12 +7,14 @@
 
 {{- define "locksidecar._settings" -}}
 {{- $lib := get .Subcharts "locksidecar" | default (get .Subcharts "locksidecar-lib") | required "locksidecar-lib: cannot find the chart's values. Set alias: locksidecar on the dependency in Chart.yaml" -}}
-{{- include "locksidecar._check" $lib.Values -}}
-{{- merge (dict "appVersion" $lib.Chart.AppVersion) $lib.Values | toYaml -}}
+{{- $values := merge (dict "appVersion" $lib.Chart.AppVersion) $lib.Values -}}
+{{- $settings := include "locksidecar._withStore" (dict "values" $values "namespace" .Release.Namespace) -}}
+{{- include "locksidecar._check" (fromYaml $settings) -}}
+{{- $settings -}}
 {{- end }}
 
 {{/*
-The following templates take the values as their argument. The injection policy
+The following templates take the result of locksidecar._withStore. The injection policy
 passes CEL expressions (see _cel.tpl) for values that a pod annotation can override.
 */}}
 {{- define "locksidecar._container" -}}
@@ -21,6 +23,8 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
 {{- $credentials := include "locksidecar._credentials" . -}}
 {{- $certs := .redis.tls.existingSecret -}}
 {{- $tls := ternary "true" $certs .redis.tls.enabled -}}
+{{- $kubernetes := ternary .store.kubernetes dict (eq .store.type "kubernetes") -}}
+{{- $postgres := ternary .store.postgres dict (eq .store.type "postgres") -}}
 - name: locksidecar
   {{- include "locksidecar._common" . | nindent 2 }}
   {{- if $native }}
@@ -33,6 +37,11 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
     - {name: LOCKSIDECAR_KEY_PREFIX, value: {{ .locks.keyPrefix | quote }}}
     {{- /* Each entry is (name, value, optional Secret that it depends on). Empty and zero values are omitted. */}}
     {{- range list
+      (list "STORE" (and (or $kubernetes $postgres) .store.type))
+      (list "KUBERNETES_NAMESPACE" $kubernetes.leaseNamespace)
+      (list "POSTGRES_URL_FILE" (and $postgres.urlKey (print "/etc/locksidecar/postgres/" $postgres.urlKey)))
+      (list "POSTGRES_PASSWORD_FILE" (and $postgres.passwordKey (print "/etc/locksidecar/postgres/" $postgres.passwordKey)))
+      (list "POSTGRES_SCHEMA" $postgres.schema)
       (list "REDIS_MODE" (ternary "" .redis.mode (eq $store "ETCD")))
       (list (print $store "_ADDRS") (join "," .redis.addresses))
       (list "REDIS_DB" .redis.db)
@@ -64,12 +73,23 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
     - {name: LOCKSIDECAR_{{ first . }}, value: {{ index . 1 | toString | quote }}{{ include "locksidecar._when" (last .) }}}
     {{- end }}
     {{- end }}
+    {{- with $postgres.listenURLKey }}
+    - {name: LOCKSIDECAR_POSTGRES_LISTEN_URL, valueFrom: {secretKeyRef: {name: {{ $postgres.existingSecret | quote }}, key: {{ . | quote }}}}}
+    {{- end }}
     {{- range $name, $value := .extraEnv }}
     - {name: {{ $name | quote }}, value: {{ $value | quote }}}
     {{- end }}
   ports:
     - {name: lock-admin, containerPort: {{ .admin.port }}, protocol: TCP}
-  {{- range $name, $path := dict "startup" (ternary "/readyz" "/startupz" .probes.startup.waitForRedis) "readiness" "/readyz" "liveness" "/livez" }}
+  {{- with .probes.startup }}{{ if .enabled }}
+  {{- /* Istio redirects network probes to its proxy, which may not start until this probe has passed. */}}
+  startupProbe:
+    exec: {command: {{ include "locksidecar._waitCommand" $ }}}
+    periodSeconds: {{ .periodSeconds }}
+    timeoutSeconds: {{ add .timeoutSeconds 4 }}
+    failureThreshold: {{ .failureThreshold }}
+  {{- end }}{{ end }}
+  {{- range $name, $path := dict "readiness" "/readyz" "liveness" "/livez" }}
   {{- with get $.probes $name }}{{ if .enabled }}
   {{ $name }}Probe:
     httpGet: {path: {{ $path }}, port: lock-admin}
@@ -89,6 +109,25 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
     {{- with $certs }}
     - {name: locksidecar-redis-tls, mountPath: /etc/locksidecar/tls, readOnly: true{{ include "locksidecar._when" . }}}
     {{- end }}
+    {{- if $kubernetes }}
+    {{ include "locksidecar._tokenMount" . }}
+    {{- end }}
+    {{- if $postgres }}
+    - {name: locksidecar-postgres, mountPath: /etc/locksidecar/postgres, readOnly: true}
+    {{- end }}
+    {{- if $postgres.tlsSecret }}
+    - {name: locksidecar-postgres-tls, mountPath: /etc/locksidecar/tls, readOnly: true}
+    {{- end }}
+{{- end }}
+
+{{/* The startup probe's command. It uses only flags that every version of the image has. */}}
+{{- define "locksidecar._waitCommand" -}}
+{{- $command := list "/locksidecar" "wait" "--max=0s" -}}
+{{- $listen := .extraEnv.LOCKSIDECAR_LISTEN | default (print "127.0.0.1:" .api.port) | regexFind `[^,\s"']+` -}}
+{{- $url := ternary $listen (print "http://" (regexReplaceAll `^(0\.0\.0\.0|\[::\])?:` $listen "127.0.0.1:")) (hasPrefix "unix:" $listen) -}}
+{{- if or (ne $url "http://127.0.0.1:5625") .extraEnv.LOCKSIDECAR_URL }}{{ $command = append $command (print "--url=" $url) }}{{ end -}}
+{{- if .probes.startup.waitForRedis }}{{ $command = append $command "--store" }}{{ end -}}
+{{- toJson $command -}}
 {{- end }}
 
 {{- define "locksidecar._volumes" -}}
@@ -101,6 +140,15 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
 {{- with .redis.tls.existingSecret }}
 - {name: locksidecar-redis-tls, secret: {secretName: {{ . | quote }}, defaultMode: 0444}{{ include "locksidecar._when" . }}}
 {{- end }}
+{{- if eq .store.type "kubernetes" }}
+{{ include "locksidecar._tokenVolume" . }}
+{{- end }}
+{{- if eq .store.type "postgres" }}
+- {name: locksidecar-postgres, secret: {secretName: {{ .store.postgres.existingSecret | quote }}, defaultMode: 0444}}
+{{- with .store.postgres.tlsSecret }}
+- {name: locksidecar-postgres-tls, secret: {secretName: {{ . | quote }}, defaultMode: 0444}}
+{{- end }}
+{{- end }}
 {{- with .bin }}
 {{- if eq (toString $.binVolume) "image" }}
 - {name: locksidecar-bin, image: {reference: {{ include "locksidecar._image" $ }}, pullPolicy: {{ $.image.pullPolicy }}}{{ include "locksidecar._when" . }}}
@@ -108,6 +156,21 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
 - {name: locksidecar-bin, emptyDir: {}{{ include "locksidecar._when" . }}}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* The pod's service account, for the sidecar alone. automountServiceAccountToken does not affect it. */}}
+{{- define "locksidecar._tokenVolume" -}}
+- name: locksidecar-token
+  projected:
+    defaultMode: 0444
+    sources:
+      - serviceAccountToken: {path: token, expirationSeconds: 3600}
+      - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+      - downwardAPI: {items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]}
+{{- end }}
+
+{{- define "locksidecar._tokenMount" -}}
+- {name: locksidecar-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
 {{- end }}
 
 {{/* An init container that copies the binary into the volume of locksidecar.binMount. An image volume needs none. */}}

@@ -9,12 +9,12 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} lost a lock (cause: {{ $labels.cause }})"
           description: Two clients may have worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/operations.md explains the causes.
-      # Three groups of pods must share their locks: those of one store name, those that get
-      # their settings from one namespace, and those of one workload. The PodMonitor adds the
+      # Three groups of pods must share their locks: those of one store of a release, those that
+      # get their settings from one namespace, and those of one workload. The PodMonitor adds the
       # locksidecar_ labels. locksidecar_io_store is the store's name and a hash of its values.
       - alert: LocksidecarLocksInTwoPlaces
         expr: |
-          count by (store) (group by (store, locksidecar_io_store) (label_replace(locksidecar_config_info, "store", "$1", "locksidecar_io_store", "(.+)-.+"))) > 1
+          count by (locksidecar_release, store) (group by (locksidecar_release, store, locksidecar_io_store) (label_replace(locksidecar_config_info{locksidecar_release!=""}, "store", "$1", "locksidecar_io_store", "(.+)-.+"))) > 1
           or
           count by (namespace, locksidecar_overrides) (group by (namespace, locksidecar_overrides, scope) (locksidecar_config_info{locksidecar_io_store!=""})) > 1
           or

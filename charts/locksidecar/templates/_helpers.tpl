@@ -18,28 +18,71 @@
 {{- end }}
 
 {{/*
-Returns the chart's values for each store, by store name. The store "default" is
-.Values.redis; the others override parts of it. Two keys are added:
+Returns the result of locksidecar._withStore for each store, by store name. The store
+"default" is .Values.store and .Values.redis; the others override parts of them. Two
+keys are added:
   policy:  the name of the store's injection policy.
   storeID: the value of the pod label locksidecar.io/store. It differs between
            sidecars that do not share locks.
 */}}
 {{- define "locksidecar.stores" -}}
-{{- include "locksidecar._check" .Values -}}
-{{- $stores := dict "default" .Values.redis -}}
-{{- range $name, $overrides := .Values.stores -}}
-{{- $inherited := include "locksidecar.inherited" (dict "redis" $.Values.redis "store" $overrides) | fromYaml -}}
-{{- $redis := mergeOverwrite $inherited $overrides -}}
-{{- include "locksidecar._check" (merge (dict "redis" $redis "storeName" $name) (omit $.Values "redis")) -}}
-{{- $_ := set $stores $name $redis -}}
+{{- $stores := dict -}}
+{{- range $name := prepend (keys (.Values.stores | default dict) | sortAlpha) "default" -}}
+{{- $values := merge (dict "appVersion" $.Chart.AppVersion "policy" (include "locksidecar.fullname" $)) $.Values -}}
+{{- if ne $name "default" -}}
+{{- $values = include "locksidecar.namedStore" (dict "values" $values "name" $name) | fromYaml -}}
 {{- end -}}
-{{- range $name, $redis := $stores -}}
-{{- $hash := list $redis.mode (sortAlpha $redis.addresses) (toString $redis.db) $redis.sentinel.master $.Values.locks.keyPrefix | toJson | sha256sum | trunc 8 -}}
-{{- $policy := print (include "locksidecar.fullname" $) (ternary "" (print "-" $name) (eq $name "default")) -}}
-{{- $s := merge (dict "redis" $redis "policy" $policy "storeID" (print $name "-" $hash) "appVersion" $.Chart.AppVersion) (omit $.Values "redis") -}}
-{{- $_ := set $stores $name $s -}}
+{{- $s := include "locksidecar._withStore" (dict "values" $values "namespace" $.Release.Namespace) | fromYaml -}}
+{{- include "locksidecar._check" $s -}}
+{{- $_ := set $s "storeID" (print $name "-" (include "locksidecar.location" $s | sha256sum | trunc 8)) -}}
+{{- $_ = set $stores $name $s -}}
 {{- end -}}
 {{- toYaml $stores -}}
+{{- end }}
+
+{{/* Returns .values with the entry .name of stores in place of the default store. */}}
+{{- define "locksidecar.namedStore" -}}
+{{- $entry := deepCopy (get .values.stores .name) -}}
+{{- $default := .values.store | default dict -}}
+{{- range $type := list "kubernetes" "postgres" -}}
+{{- if and (hasKey $entry $type) (ne (toString $entry.type) $type) -}}
+{{- fail (printf "stores.%s.%s has no effect without stores.%s.type=%s" $.name $type $.name $type) -}}
+{{- end -}}
+{{- end -}}
+{{- /* An entry without a type is Redis, unless it inherits etcd. */ -}}
+{{- $inheritsEtcd := or (eq (toString $default.type) "etcd") (eq .values.redis.mode "etcd") -}}
+{{- if or (eq (toString $entry.type) "etcd") (and $inheritsEtcd (not $entry.type) (not $entry.mode)) -}}
+{{- $_ := set $entry "mode" "etcd" -}}
+{{- else if and $inheritsEtcd (not $entry.mode) -}}
+{{- $_ := set $entry "mode" "single" -}}
+{{- end -}}
+{{- $store := mergeOverwrite (deepCopy $default) (dict "type" "redis") (pick $entry "type" "kubernetes" "postgres") -}}
+{{- $inherited := include "locksidecar.inherited" (dict "redis" .values.redis "store" $entry) | fromYaml -}}
+{{- $redis := mergeOverwrite $inherited (omit $entry "type" "kubernetes" "postgres") -}}
+{{- merge (dict "store" $store "redis" $redis "storeName" .name "policy" (print .values.policy "-" .name)) (omit .values "store" "redis") | toYaml -}}
+{{- end }}
+
+{{/*
+The settings that determine where a store's locks are, after extraEnv has overridden
+them. Running pods are labelled with a hash of the result, so its form must not change.
+*/}}
+{{- define "locksidecar.location" -}}
+{{- $env := .extraEnv -}}
+{{- $prefix := dig "LOCKSIDECAR_KEY_PREFIX" .locks.keyPrefix $env -}}
+{{- if eq .store.type "kubernetes" -}}
+{{- list "kubernetes" $env.LOCKSIDECAR_KUBERNETES_SERVER .store.kubernetes.leaseNamespace $prefix | toJson -}}
+{{- else if eq .store.type "postgres" -}}
+{{- $schema := $env.LOCKSIDECAR_POSTGRES_SCHEMA | default .store.postgres.schema | default "locksidecar" -}}
+{{- list "postgres" .store.postgres.existingSecret ($env.LOCKSIDECAR_POSTGRES_URL_FILE | default .store.postgres.urlKey) $schema $prefix | toJson -}}
+{{- else -}}
+{{- $addresses := $env.LOCKSIDECAR_ETCD_ADDRS | default $env.LOCKSIDECAR_REDIS_ADDRS | default (join "," .redis.addresses) | nospace | splitList "," -}}
+{{- list
+  ($env.LOCKSIDECAR_REDIS_MODE | default .redis.mode)
+  (sortAlpha $addresses)
+  ($env.LOCKSIDECAR_REDIS_DB | default (toString .redis.db))
+  ($env.LOCKSIDECAR_SENTINEL_MASTER | default .redis.sentinel.master)
+  $prefix | toJson -}}
+{{- end -}}
 {{- end }}
 
 {{/*
@@ -92,12 +135,13 @@ then optionally a CEL condition on the value v and its error message.
 {{/*
 Defines a policy variable for each annotation, such as max_hold for max-hold. The
 pod's annotation overrides the namespace's. .pod is a CEL expression for the pod.
+Without it, the policy's object is the namespace.
 */}}
 {{- define "locksidecar.variables" -}}
 {{- range $name, $annotation := include "locksidecar.annotations" .values | fromYaml }}
 - name: {{ $name | replace "-" "_" }}
   expression: >-
-    {{ $.pod }}.metadata.?annotations[?"locksidecar.io/{{ $name }}"]
-    .or(namespaceObject.metadata.?annotations[?"locksidecar.io/{{ $name }}"]).orValue({{ first $annotation | toJson }})
+    {{ $.pod | default "object" }}.metadata.?annotations[?"locksidecar.io/{{ $name }}"]
+    {{ if $.pod }}.or(namespaceObject.metadata.?annotations[?"locksidecar.io/{{ $name }}"]){{ end }}.orValue({{ first $annotation | toJson }})
 {{- end }}
 {{- end }}

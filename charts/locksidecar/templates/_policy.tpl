@@ -40,3 +40,65 @@ spec:
       expression: >-
         (variables.pod.spec.containers + variables.pod.spec.?initContainers.orValue([])).exists(c, c.name == "locksidecar")
 {{- end }}
+
+{{/*
+The validations of the annotations. They need the variables of locksidecar.variables,
+and a variable unknown that lists the unsupported annotations.
+*/}}
+{{- define "locksidecar.annotationValidations" }}
+{{- $annotations := include "locksidecar.annotations" .Values | fromYaml }}
+{{- $known := keys $annotations | sortAlpha }}
+{{- $maxTTL := dict }}
+{{- $leaseStores := list }}
+{{- range $name, $s := include "locksidecar.stores" . | fromYaml }}
+{{- $_ := set $maxTTL $name (include "locksidecar._maxTTL" $s) }}
+{{- if eq $s.store.type "kubernetes" }}{{ $leaseStores = append $leaseStores $name }}{{ end }}
+{{- end }}
+    - expression: variables.unknown.size() == 0
+      messageExpression: >-
+        "unknown annotation " + variables.unknown.join(", ") + "; the supported locksidecar.io/ annotations are {{ join ", " $known }}"
+    {{- range $name, $annotation := $annotations }}
+    {{- if rest $annotation }}
+    - expression: >-
+        [variables.{{ $name | replace "-" "_" }}].all(v, {{ index $annotation 1 }})
+      message: {{ printf "the annotation locksidecar.io/%s %s" $name (last $annotation) | quote }}
+    {{- end }}
+    {{- end }}
+    - expression: variables.max_hold == "" || duration(variables.max_hold) == duration("0s") || duration(variables.max_hold) >= duration(variables.ttl)
+      messageExpression: >-
+        "the maximum hold time " + variables.max_hold + " is shorter than the TTL " + variables.ttl + "; change the annotation locksidecar.io/max-hold or locksidecar.io/ttl"
+    - expression: >-
+        duration(variables.ttl) <= duration({{ toJson $maxTTL }}[variables.store])
+      messageExpression: >-
+        "the TTL " + variables.ttl + " exceeds the store's maximum of " + {{ toJson $maxTTL }}[variables.store] + "; lower the annotation locksidecar.io/ttl"
+    {{- with $leaseStores }}
+    - expression: >-
+        !(variables.store in {{ toJson . }}) ||
+        variables.key_prefix.replace("$(POD_NAMESPACE)", "namespace").matches(r'{{ include "locksidecar._leasePrefixPattern" . }}')
+      message: >-
+        the annotation locksidecar.io/key-prefix starts the names of Leases, so it must consist of lowercase letters and
+        digits, separated by single colons, hyphens or dots
+    {{- end }}
+{{- end }}
+
+{{/* Renders a binding and the start of a policy that warns about the namespaces that match .namespaces. */}}
+{{- define "locksidecar.namespacePolicy" }}
+{{- $name := printf "%s-%s" (include "locksidecar.fullname" .release) .name }}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: {{ $name }}, labels: {{ include "locksidecar.labels" .release }}}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Warn, Audit]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: {{ $name }}, labels: {{ include "locksidecar.labels" .release }}}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {{ .namespaces | default dict | toJson }}
+    objectSelector: {}
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [namespaces], scope: "*"}]
+{{- end }}

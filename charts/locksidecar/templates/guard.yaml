@@ -1,6 +1,5 @@
 {{- if and (include "locksidecar.enabled" .) .Values.guard.enabled }}
-{{- $annotations := include "locksidecar.annotations" .Values | fromYaml }}
-{{- $known := keys $annotations | sortAlpha }}
+{{- $known := include "locksidecar.annotations" .Values | fromYaml | keys | sortAlpha }}
 {{- $stores := include "locksidecar.stores" . | fromYaml }}
 # Rejects pods that request the sidecar but do not get it, in all namespaces.
 {{- include "locksidecar.policy" (dict "release" . "name" "label" "actions" (list "Deny")
@@ -13,7 +12,18 @@
       expression: variables.labels[?"locksidecar.io/inject"].orValue("false")
     - name: store
       expression: variables.pod.?metadata.?annotations[?"locksidecar.io/store"].or(namespaceObject.metadata.?annotations[?"locksidecar.io/store"]).orValue("default")
+    # The Kustomize component reads the annotation bin from the workload.
+    - name: misplaced
+      expression: >-
+        (request.kind.kind == "Pod" ? [] : request.kind.kind == "CronJob" ? [dyn(object), dyn(object).spec.jobTemplate] : [dyn(object)])
+          .map(o, o.?metadata.?annotations.orValue({}))
+          .map(a, a.filter(k, k.startsWith("locksidecar.io/") && !(k == "locksidecar.io/bin" && variables.has_sidecar) &&
+            variables.pod.?metadata.?annotations[?k] != a[?k]).join(", "))
+          .filter(names, names != "")
   validations:
+    - expression: variables.misplaced.size() == 0
+      messageExpression: >-
+        "the annotation " + variables.misplaced.join(", ") + " has no effect on a workload; move it to the pod template"
     - expression: variables.unknown.size() == 0
       messageExpression: >-
         "unknown label " + variables.unknown.join(", ") + "; use locksidecar.io/inject to inject the sidecar"
@@ -47,26 +57,8 @@
     - name: store_id
       expression: >-
         { {{- range $name, $s := $stores }}{{ toJson $name }}: {{ toJson $s.storeID }}, {{ end -}} }[variables.store]
-    - name: max_ttl
-      expression: >-
-        { {{- range $name, $s := $stores }}{{ toJson $name }}: {{ include "locksidecar._maxTTL" $s | toJson }}, {{ end -}} }[variables.store]
   validations:
-    - expression: variables.unknown.size() == 0
-      messageExpression: >-
-        "unknown annotation " + variables.unknown.join(", ") + "; the supported locksidecar.io/ annotations are {{ join ", " $known }}"
-    {{- range $name, $annotation := $annotations }}
-    {{- if rest $annotation }}
-    - expression: >-
-        [variables.{{ $name | replace "-" "_" }}].all(v, {{ index $annotation 1 }})
-      message: {{ printf "the annotation locksidecar.io/%s %s" $name (last $annotation) | quote }}
-    {{- end }}
-    {{- end }}
-    - expression: variables.max_hold == "" || duration(variables.max_hold) == duration("0s") || duration(variables.max_hold) >= duration(variables.ttl)
-      messageExpression: >-
-        "the maximum hold time " + variables.max_hold + " is shorter than the TTL " + variables.ttl + "; change the annotation locksidecar.io/max-hold or locksidecar.io/ttl"
-    - expression: duration(variables.ttl) <= duration(variables.max_ttl)
-      messageExpression: >-
-        "the TTL " + variables.ttl + " exceeds the store's maximum of " + variables.max_ttl + "; lower the annotation locksidecar.io/ttl"
+    {{- include "locksidecar.annotationValidations" . }}
     - expression: >-
         !variables.pod.spec.containers.exists(c, c.name != "locksidecar" && c.?ports.orValue([]).exists(p, string(p.containerPort) == variables.admin_port))
       messageExpression: >-

@@ -55,6 +55,11 @@ spec:
     - name: pod_level
       expression: >-
         object.spec.?resources.?limits.orValue({}).size() + object.spec.?resources.?requests.orValue({}).size() > 0
+    # It requests none of those explicitly, because a LimitRange would replace a missing request with its default.
+    - name: zero_requests
+      expression: >-
+        ["cpu", "memory"].filter(r, variables.resources_profile == "" &&
+          (object.spec.?resources.?limits[?r].hasValue() || object.spec.?resources.?requests[?r].hasValue()))
     # These pod-level requests default to the pod's limits, but only while no container has its own.
     - name: implied_requests
       expression: >-
@@ -67,6 +72,10 @@ spec:
         variables.resources_profile == "guaranteed" || variables.resources_profile == "" && (variables.guaranteed || {{ eq $s.resources.profile "guaranteed" }})
         ? {{ merge dict $s.resources.guaranteed $emptyResources | include "locksidecar._cel" }}
         : {{ merge dict $s.resources.burstable $emptyResources | include "locksidecar._cel" }}
+    - name: evictable_volumes
+      expression: >-
+        object.metadata.?annotations[?"cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"].orValue("").split(",")
+          .filter(v, v != "" && v != "locksidecar-bin") + ["locksidecar-bin"]
     # The store label is overwritten, so an annotation keeps a user's value for the policy that warns about it.
     # Without the second annotation, the emptyDir volume stops the cluster autoscaler from removing the node.
     - name: annotations
@@ -74,10 +83,11 @@ spec:
         (object.metadata.labels[?"locksidecar.io/store"].optMap(v, v.matches({{ include "locksidecar.storeIDPattern" . }})).orValue(true) ? [] :
           [{"name": "status.locksidecar.io/ignored-store-label", "value": string(object.metadata.labels["locksidecar.io/store"])}]) +
         (variables.bin == "true" && {{ $copiesBinary }} ?
-          [{"name": "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes", "value": "locksidecar-bin"}] : [])
+          [{"name": "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes", "value": string(variables.evictable_volumes.join(","))}] : [])
     # Render the library chart's templates, with CEL expressions for the values that annotations override.
+    {{- $redisSecrets := dict "existingSecret" "$cel:variables.redis_secret" "tls" (dict "existingSecret" "$cel:variables.redis_tls_secret") }}
     {{- $celValues := mergeOverwrite (deepCopy $s) (dict
-      "redis" (dict "existingSecret" "$cel:variables.redis_secret" "tls" (dict "existingSecret" "$cel:variables.redis_tls_secret"))
+      "redis" (ternary $redisSecrets dict (ne $s.redis.mode ""))
       "locks" (dict "ttl" "$cel:variables.ttl" "maxHold" "$cel:variables.max_hold" "keyPrefix" "$cel:variables.key_prefix")
       "termination" (dict "mode" "$cel:variables.shutdown_mode" "grace" "$cel:variables.shutdown_grace")
       "admin" (dict "port" "$cel:int(variables.admin_port)" "logLevel" "$cel:variables.log_level")
@@ -103,7 +113,8 @@ spec:
         # Patch the existing init containers first, because inserting the sidecar shifts their indexes.
         expression: >-
           variables.store != {{ toJson $store }} ? [] :
-          [JSONPatch{op: "add", path: "/metadata/labels/locksidecar.io~1store", value: {{ toJson $s.storeID }}}] +
+          [JSONPatch{op: "add", path: "/metadata/labels/locksidecar.io~1store", value: {{ toJson $s.storeID }}},
+           JSONPatch{op: "add", path: "/metadata/labels/status.locksidecar.io~1release", value: {{ include "locksidecar.fullname" $ | toJson }}}] +
           {{- range $field := list "containers" "initContainers" }}
           object.spec.?{{ $field }}.orValue([]).transformList(i, c, !has(c.env),
             JSONPatch{op: "add", path: "/spec/{{ $field }}/" + string(i) + "/env", value: []}) +
@@ -119,12 +130,16 @@ spec:
             JSONPatch{op: "add", path: "/spec/{{ $field }}/" + string(i) + "/volumeMounts/-", value: variables.binMount[0]}) +
           {{- end }}
           (has(object.metadata.annotations) || variables.annotations.size() == 0 ? [] : [JSONPatch{op: "add", path: "/metadata/annotations", value: {}}]) +
-          variables.annotations.map(a, !object.metadata.?annotations[?a.name].hasValue(),
+          variables.annotations.map(a,
             JSONPatch{op: "add", path: "/metadata/annotations/" + jsonpatch.escapeKey(a.name), value: a.value}) +
           (variables.implied_requests.size() == 0 || has(object.spec.resources.requests) ? [] : [JSONPatch{op: "add", path: "/spec/resources/requests", value: {}}]) +
           variables.implied_requests.map(r, JSONPatch{op: "copy", from: "/spec/resources/limits/" + r, path: "/spec/resources/requests/" + r}) +
           (has(object.spec.initContainers) ? [] : [JSONPatch{op: "add", path: "/spec/initContainers", value: []}]) +
           variables.injected.transformList(i, c, JSONPatch{op: "add", path: "/spec/initContainers/" + string(i), value: c}) +
+          {{- range list "cpu" "memory" }}
+          variables.injected.transformList(i, c, "{{ . }}" in variables.zero_requests,
+            JSONPatch{op: "add", path: "/spec/initContainers/" + string(i) + "/resources/requests/{{ . }}", value: "0"}) +
+          {{- end }}
           {{- range $name, $path := dict "cpu_limit" "limits/cpu" "cpu_request" "requests/cpu" "memory_limit" "limits/memory" "memory_request" "requests/memory" }}
           variables.injected.transformList(i, c, isQuantity(variables.{{ $name }}),
             JSONPatch{op: "add", path: "/spec/initContainers/" + string(i) + "/resources/{{ $path }}", value: variables.{{ $name }}}) +

@@ -17,6 +17,12 @@ spec:
       interval: {{ .interval }}
       # The alert LocksidecarLocksInTwoPlaces groups pods by these labels.
       relabelings:
+        # The Helm release that injected the sidecar.
+        - action: replace
+          sourceLabels: [__meta_kubernetes_pod_label_status_locksidecar_io_release]
+          regex: (.+)
+          replacement: $1
+          targetLabel: locksidecar_release
         # The pod's controller, without the suffix that a Deployment or CronJob adds.
         - action: replace
           sourceLabels: [__meta_kubernetes_pod_controller_kind, __meta_kubernetes_pod_controller_name]

@@ -2,7 +2,8 @@
 {{- $annotations := include "locksidecar.annotations" .Values | fromYaml }}
 {{- $moves := pick $annotations "store" "key-prefix" }}
 {{- $risk := "Running pods keep the old value, so an old and a new pod can hold the same lock. Stop the old pods before new ones start; see docs/kubernetes.md#change-the-store" }}
-# Warns if a workload moves its locks, or tries to select a store with a label.
+# Warns if a workload moves its locks, selects a store with a label, may not use its
+# store's Leases, or loses its pod-level requests.
 # guard.advice does not apply, because Deny would make a planned move impossible.
 {{- include "locksidecar.policy" (dict "release" . "name" "store" "failurePolicy" "Ignore" "actions" (list "Warn" "Audit") "namespaces" .Values.injector.namespaceSelector) }}
     - name: old_pod
@@ -19,7 +20,30 @@
     - name: label
       expression: >-
         variables.pod.metadata.?annotations[?"status.locksidecar.io/ignored-store-label"].or(variables.pod.metadata.labels[?"locksidecar.io/store"]).orValue("")
+    # A pod-level request defaults to the pod's limit only while no container has a request.
+    - name: lost_requests
+      expression: >-
+        ["cpu", "memory"].filter(r, dyn(variables.pod.spec).?resources.?limits[?r].hasValue() && !dyn(variables.pod.spec).resources.?requests[?r].hasValue() &&
+          [(variables.pod.spec.containers + variables.pod.spec.?initContainers.orValue([])).filter(c, c.?resources.?requests[?r].hasValue() || c.?resources.?limits[?r].hasValue())]
+            .all(requesting, requesting.size() > 0 && requesting.all(c, c.name in ["locksidecar", "locksidecar-bin"])))
   validations:
+    - expression: variables.lost_requests.size() == 0
+      messageExpression: >-
+        "the sidecar's requests replace the pod's requests for " + variables.lost_requests.join(" and ") +
+        ", which would have defaulted to its limits; set resources.requests next to the pod's resources.limits"
+    {{- range $name, $s := include "locksidecar.stores" . | fromYaml }}
+    {{- if and (eq $s.store.type "kubernetes") $.Values.injector.enabled }}
+    {{- $account := `variables.pod.spec.?serviceAccountName.orValue("default")` }}
+    - expression: >-
+        variables.store[1] != {{ toJson $name }} || variables.has_sidecar && variables.label != {{ toJson $s.storeID }} ||
+        authorizer.serviceAccount(request.namespace, {{ $account }})
+          .group("coordination.k8s.io").resource("leases").namespace({{ toJson $s.store.kubernetes.leaseNamespace }}).check("create").allowed()
+      messageExpression: >-
+        "the service account " + request.namespace + "/" + {{ $account }} +
+        " may not create Leases in the namespace {{ $s.store.kubernetes.leaseNamespace }}, so it cannot acquire locks; add " + request.namespace +
+        " to the chart value {{ ternary "store" (print "stores." $name) (eq $name "default") }}.kubernetes.namespaces"
+    {{- end }}
+    {{- end }}
     - expression: variables.label == "" || variables.label.matches({{ include "locksidecar.storeIDPattern" . }})
       messageExpression: >-
         "the label locksidecar.io/store does not select a store; use the annotation locksidecar.io/store: " + variables.label
@@ -32,24 +56,7 @@
     {{- end }}
 ---
 # The same warnings for namespaces.
-{{- $policy := print (include "locksidecar.fullname" .) "-namespace" }}
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata: {name: {{ $policy }}, labels: {{ include "locksidecar.labels" . }}}
-spec:
-  policyName: {{ $policy }}
-  validationActions: [Warn, Audit]
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata: {name: {{ $policy }}, labels: {{ include "locksidecar.labels" . }}}
-spec:
-  failurePolicy: Ignore
-  matchConstraints:
-    matchPolicy: Equivalent
-    namespaceSelector: {}
-    objectSelector: {}
-    resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [namespaces], scope: "*"}]
+{{- include "locksidecar.namespacePolicy" (dict "release" . "name" "namespace") }}
   variables:
     {{- $selector := .Values.injector.namespaceSelector | default dict }}
     {{- $selectorKeys := keys ($selector.matchLabels | default dict) }}
@@ -80,4 +87,15 @@ spec:
       messageExpression: >-
         "changing locksidecar.io/{{ $name }} from '" + {{ $values }}[0] + "' to '" + {{ $values }}[1] + "' moves this namespace's locks. {{ $risk }}"
     {{- end }}
+---
+# Warns about a namespace's annotations, which would otherwise only get its next pods denied.
+{{- include "locksidecar.namespacePolicy" (dict "release" . "name" "defaults" "namespaces" .Values.injector.namespaceSelector) }}
+  variables:
+    - name: unknown # the other policy warns about inject
+      expression: >-
+        object.metadata.?annotations.orValue({}).filter(k, k.startsWith("locksidecar.io/") &&
+          !(k.substring(15) in {{ append (keys $annotations | sortAlpha) "inject" | toJson }}))
+    {{- include "locksidecar.variables" (dict "values" .Values) | nindent 4 }}
+  validations:
+    {{- include "locksidecar.annotationValidations" . }}
 {{- end }}

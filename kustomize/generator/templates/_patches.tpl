@@ -6,6 +6,9 @@
 {{- $_ := set $container "env" $env -}}
 {{- $_ = set $container "envFrom" (list (dict "configMapRef" (dict "name" "locksidecar"))) -}}
 {{- $credentials := include "locksidecar.volumes" . | fromYamlArray | first -}}
+{{- /* The Secret serves every store, so it also gets a neutral path. */ -}}
+{{- $mount := merge (dict "mountPath" "/etc/locksidecar/secret") (first $container.volumeMounts) -}}
+{{- $_ = set $container "volumeMounts" (append $container.volumeMounts $mount) -}}
 {{- $_ = set $credentials.secret "optional" true -}}
 metadata:
   labels: {locksidecar.io/inject: "true"}
@@ -24,6 +27,17 @@ a second use of the component first gives this container the application's mount
 spec:
   initContainers: [{{ toJson $container }}]
   volumes: [{{ include "locksidecar.volumes" . | fromYamlArray | last | toJson }}]
+{{- end }}
+
+{{/* The changes to a pod template that give the sidecar a service account token. */}}
+{{- define "token" -}}
+spec:
+  initContainers:
+    - name: locksidecar
+      volumeMounts:
+        {{- include "locksidecar._tokenMount" . | nindent 8 }}
+  volumes:
+    {{- include "locksidecar._tokenVolume" . | nindent 4 }}
 {{- end }}
 
 {{/* A strategic merge patch that applies the YAML text .changes at .path of a .kind. */}}

@@ -7,14 +7,14 @@ helm template thus has no test pods, which kubectl apply would run and could not
 {{- $_ := set $s.locks.state "enabled" false }}
 {{- $key := printf "helm-test/%s/%s" .Release.Namespace .Release.Name }}
 {{- /* Rename the volumes so that they do not collide with those of the injected sidecar. */}}
-{{- $container := include "locksidecar._container" $s | replace "name: locksidecar-" "name: test-" | fromYamlArray | first }}
+{{- $container := include "locksidecar._container" $s | replace "- {name: locksidecar-" "- {name: test-" | fromYamlArray | first }}
 {{- $volumes := include "locksidecar._volumes" $s | replace "name: locksidecar-" "name: test-" | replace "secretName:" "optional: true, secretName:" }}
 # Each pod acquires a lock and then tries to acquire it again directly from the
 # store, as another pod would. The second attempt must be refused, which -E 0
 # turns into exit code 0. If it succeeds, it runs an unknown command and fails.
 #
-# The first pod has no sidecar, so it fails quickly if a setting, a Secret or the
-# store is the problem. The second pod uses an injected sidecar. It defines its own
+# The first pod has no sidecar, so it fails quickly if a setting, a Secret, a permission or
+# the store is the problem. The second pod uses an injected sidecar. It defines its own
 # if there is a namespace selector, which may exclude the release's namespace.
 {{- range $weight, $exec := list (list "exec" "--direct") (list "exec") }}
 {{- if or (eq $weight 0) $.Values.injector.enabled }}
@@ -31,6 +31,9 @@ metadata:
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
+  {{- if eq $s.store.type "kubernetes" }}
+  serviceAccountName: {{ include "locksidecar.fullname" $ }}-test
+  {{- end }}
   imagePullSecrets: {{ toJson $.Values.imagePullSecrets }}
   {{- if and (eq $weight 1) $.Values.injector.namespaceSelector }}
   initContainers:

@@ -1,0 +1,66 @@
+{{/*
+Validates the rules that the JSON schema cannot express. Each entry is (invalid, message).
+If .storeName is set, .store and .redis are that entry of stores, and the message names it.
+*/}}
+{{- define "locksidecar._check" -}}
+{{- $servers := len .redis.addresses -}}
+{{- $ttl := include "locksidecar._ms" .locks.ttl | int -}}
+{{- $maxTTL := include "locksidecar._maxTTL" . -}}
+{{- $maxHold := include "locksidecar._ms" .locks.maxHold | int -}}
+{{- $mode := .termination.mode | default (ternary "release" "guarded" (eq (toString .form) "classic")) -}}
+{{- $kubernetes := ternary .store.kubernetes dict (eq .store.type "kubernetes") -}}
+{{- $postgres := ternary .store.postgres dict (eq .store.type "postgres") -}}
+{{- $keyPrefix := dig "LOCKSIDECAR_KEY_PREFIX" .locks.keyPrefix .extraEnv | replace "$(POD_NAMESPACE)" "namespace" -}}
+{{- range list
+  (list (and .redis.mode (eq $servers 0)) "redis.addresses is required. Use an address that the application's pods can reach, for example --set 'redis.addresses={redis.redis.svc:6379}'. To keep the locks in the cluster's Leases instead, set store.type=kubernetes")
+  (list (and $kubernetes.createRBAC (not $kubernetes.namespaces) (not $kubernetes.serviceAccounts)) "store.type=kubernetes needs to know which pods may use locks. Name their namespaces with --set 'store.kubernetes.namespaces={default}', or their service accounts with --set 'store.kubernetes.serviceAccounts={NAMESPACE/NAME}'")
+  (list (and $kubernetes (not (regexMatch (include "locksidecar._leasePrefixPattern" .) $keyPrefix))) "locks.keyPrefix starts the names of Leases with store.type=kubernetes, so it must consist of lowercase letters and digits, separated by single colons, hyphens or dots")
+  (list (and $postgres (not (and $postgres.existingSecret $postgres.urlKey))) "store.postgres.existingSecret and store.postgres.urlKey are required with store.type=postgres. They name the Secret and its key that contain the connection URL")
+  (list (pick .extraEnv "LOCKSIDECAR_POSTGRES_URL" "LOCKSIDECAR_POSTGRES_LISTEN_URL") "extraEnv must not contain a PostgreSQL URL, because values and pod specifications are not secret. Put it in the Secret store.postgres.existingSecret")
+  (list (pick .extraEnv "LOCKSIDECAR_STORE" "LOCKSIDECAR_KUBERNETES_NAMESPACE") "extraEnv must not select the store or the namespace of its Leases, because volumes and permissions depend on them. Set store.type and store.kubernetes.leaseNamespace")
+  (list (and (eq .redis.mode "single") (gt $servers 1)) "redis.addresses must have exactly one address with redis.mode=single. For several servers, set redis.mode to sentinel, cluster, redlock or etcd")
+  (list (and (eq .redis.mode "redlock") (or (lt $servers 3) (gt $servers 15) (eq (mod $servers 2) 0))) "redis.addresses must list an odd number of independent servers, from 3 to 15, with redis.mode=redlock")
+  (list (and (eq .redis.mode "redlock") .redis.minReplicas) "redis.minReplicas cannot be set with redis.mode=redlock, which stores each lock on a majority of servers instead of on replicas")
+  (list (and (eq .redis.mode "sentinel") (not .redis.sentinel.master)) "redis.sentinel.master is required with redis.mode=sentinel. Set it to the master name that the Sentinels monitor")
+  (list (and (eq .redis.mode "cluster") .redis.db) "redis.db cannot be set with redis.mode=cluster, because Redis Cluster has only database 0")
+  (list (and (eq .redis.mode "cluster") .redis.restartGuard) "redis.restartGuard cannot be set with redis.mode=cluster, because slot migration moves locks between servers")
+  (list (and (eq .redis.mode "etcd") (or .redis.db .redis.minReplicas .redis.restartGuard .redis.tls.serverName)) "redis.db, redis.minReplicas, redis.restartGuard and redis.tls.serverName cannot be set with redis.mode=etcd")
+  (list (and (eq .redis.mode "etcd") .redis.tls.verifyCAOnly) "redis.tls.verifyCAOnly cannot be set with redis.mode=etcd")
+  (list (and .redis.tls.verifyCAOnly (or .redis.tls.serverName (not .redis.tls.caKey))) "redis.tls.verifyCAOnly requires redis.tls.caKey, and cannot be combined with redis.tls.serverName")
+  (list (and (eq .redis.mode "etcd") .redis.existingSecret (not .redis.usernameKey)) "redis.usernameKey is required with redis.mode=etcd if redis.existingSecret is set")
+  (list (and .redis.usernameKey (not .redis.passwordKey)) "redis.usernameKey requires redis.passwordKey")
+  (list (and .redis.sentinel.usernameKey (not .redis.sentinel.passwordKey)) "redis.sentinel.usernameKey requires redis.sentinel.passwordKey")
+  (list (ne (not .redis.tls.certKey) (not .redis.tls.keyKey)) "redis.tls.certKey and redis.tls.keyKey must be set together")
+  (list (or (lt $ttl 1000) (gt $ttl (include "locksidecar._ms" $maxTTL | int))) (printf "locks.ttl must be between 1s and %s. LOCKSIDECAR_MAX_TTL and redis.restartGuard set the maximum" $maxTTL))
+  (list (and (gt $maxHold 0) (lt $maxHold $ttl)) "locks.maxHold must be at least locks.ttl")
+  (list (and (ne $mode "release") (gt (include "locksidecar._ms" .termination.grace | int) 1500)) "termination.grace must be at most 1500ms if termination.mode is drop or guarded, because Kubernetes gives a sidecar only 2s after the pod's grace period ends")
+  (list (eq (int .api.port) (int .admin.port)) "api.port and admin.port must be different")
+-}}
+{{- if and (first .) $.storeName -}}
+{{- $message := regexReplaceAll `(^|[ '])(redis|store)[.]` (last .) (printf "${1}stores.%s." $.storeName) -}}
+{{- fail (printf "%s. The store %s inherits the values that it does not set from store and redis" $message $.storeName) -}}
+{{- else if first . -}}
+{{- fail (last .) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The key prefixes that can start the name of a Lease. */}}
+{{- define "locksidecar._leasePrefixPattern" }}^([a-z0-9]+[-.:])*[a-z0-9]*${{ end }}
+
+{{/* The longest TTL that the sidecar accepts: LOCKSIDECAR_MAX_TTL, or the restart guard if that is shorter. */}}
+{{- define "locksidecar._maxTTL" -}}
+{{- $maxTTL := .extraEnv.LOCKSIDECAR_MAX_TTL | default "24h" -}}
+{{- $guard := .extraEnv.LOCKSIDECAR_REDIS_RESTART_GUARD | default .redis.restartGuard | default (ternary "60s" "0s" (eq .redis.mode "redlock")) -}}
+{{- $guardMS := include "locksidecar._ms" $guard | int -}}
+{{- ternary $guard $maxTTL (and (gt $guardMS 0) (lt $guardMS (include "locksidecar._ms" $maxTTL | int))) -}}
+{{- end }}
+
+{{/* Converts a duration such as 1h30m to milliseconds. */}}
+{{- define "locksidecar._ms" -}}
+{{- $sum := 0.0 -}}
+{{- range regexFindAll "[0-9.]+(ms|s|m|h)" . -1 -}}
+{{- $sum = addf $sum (mulf (regexFind "[0-9.]+" . | float64) (get (dict "ms" 1 "s" 1000 "m" 60000 "h" 3600000) (regexFind "[a-z]+" .))) -}}
+{{- end -}}
+{{- ceil $sum | int -}}
+{{- end }}

@@ -1,0 +1,232 @@
+{{/* The public templates. README.md shows where to include each one. */}}
+{{- define "locksidecar.container" }}{{ include "locksidecar._container" (include "locksidecar._settings" . | fromYaml) }}{{ end }}
+{{- define "locksidecar.binContainer" }}{{ include "locksidecar._binContainer" (include "locksidecar._settings" . | fromYaml) }}{{ end }}
+{{- define "locksidecar.volumes" }}{{ include "locksidecar._volumes" (include "locksidecar._settings" . | fromYaml) }}{{ end }}
+{{- define "locksidecar.appEnv" }}{{ include "locksidecar._appEnv" (include "locksidecar._settings" . | fromYaml) }}{{ end }}
+{{- define "locksidecar.binMount" }}- {name: locksidecar-bin, mountPath: /opt/locksidecar, readOnly: true}{{ end }}
+
+{{- define "locksidecar._settings" -}}
+{{- $lib := get .Subcharts "locksidecar" | default (get .Subcharts "locksidecar-lib") | required "locksidecar-lib: cannot find the chart's values. Set alias: locksidecar on the dependency in Chart.yaml" -}}
+{{- $values := merge (dict "appVersion" $lib.Chart.AppVersion) $lib.Values -}}
+{{- $settings := include "locksidecar._withStore" (dict "values" $values "namespace" .Release.Namespace) -}}
+{{- include "locksidecar._check" (fromYaml $settings) -}}
+{{- $settings -}}
+{{- end }}
+
+{{/*
+The following templates take the result of locksidecar._withStore. The injection policy
+passes CEL expressions (see _cel.tpl) for values that a pod annotation can override.
+*/}}
+{{- define "locksidecar._container" -}}
+{{- $native := ne (toString .form) "classic" -}}
+{{- $store := ternary "ETCD" "REDIS" (eq .redis.mode "etcd") -}}
+{{- $credentials := include "locksidecar._credentials" . -}}
+{{- $certs := .redis.tls.existingSecret -}}
+{{- $tls := ternary "true" $certs .redis.tls.enabled -}}
+{{- $kubernetes := ternary .store.kubernetes dict (eq .store.type "kubernetes") -}}
+{{- $postgres := ternary .store.postgres dict (eq .store.type "postgres") -}}
+- name: locksidecar
+  {{- include "locksidecar._common" . | nindent 2 }}
+  {{- if $native }}
+  restartPolicy: Always
+  {{- end }}
+  env:
+    - {name: POD_NAMESPACE, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}}
+    - {name: POD_NAME, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}}
+    {{- /* The prefix is always set, because an empty prefix is valid. It may contain $(POD_NAMESPACE). */}}
+    - {name: LOCKSIDECAR_KEY_PREFIX, value: {{ .locks.keyPrefix | quote }}}
+    {{- /* Each entry is (name, value, optional Secret that it depends on). Empty and zero values are omitted. */}}
+    {{- range list
+      (list "STORE" (and (or $kubernetes $postgres) .store.type))
+      (list "KUBERNETES_NAMESPACE" $kubernetes.leaseNamespace)
+      (list "POSTGRES_URL_FILE" (and $postgres.urlKey (print "/etc/locksidecar/postgres/" $postgres.urlKey)))
+      (list "POSTGRES_PASSWORD_FILE" (and $postgres.passwordKey (print "/etc/locksidecar/postgres/" $postgres.passwordKey)))
+      (list "POSTGRES_SCHEMA" $postgres.schema)
+      (list "REDIS_MODE" (ternary "" .redis.mode (eq $store "ETCD")))
+      (list (print $store "_ADDRS") (join "," .redis.addresses))
+      (list "REDIS_DB" .redis.db)
+      (list "REDIS_MIN_REPLICAS" .redis.minReplicas)
+      (list "REDIS_RESTART_GUARD" .redis.restartGuard)
+      (list (print $store "_USERNAME_FILE") (and $credentials .redis.usernameKey (print "/etc/locksidecar/redis/" .redis.usernameKey)) $credentials)
+      (list (print $store "_PASSWORD_FILE") (and $credentials .redis.passwordKey (print "/etc/locksidecar/redis/" .redis.passwordKey)) $credentials)
+      (list "SENTINEL_MASTER" (ternary .redis.sentinel.master "" (eq .redis.mode "sentinel")))
+      (list "SENTINEL_USERNAME_FILE" (and $credentials .redis.sentinel.usernameKey (print "/etc/locksidecar/redis/" .redis.sentinel.usernameKey)) $credentials)
+      (list "SENTINEL_PASSWORD_FILE" (and $credentials .redis.sentinel.passwordKey (print "/etc/locksidecar/redis/" .redis.sentinel.passwordKey)) $credentials)
+      (list (print $store "_TLS") (and $tls "true") $tls)
+      (list "REDIS_TLS_SERVER_NAME" (and $tls .redis.tls.serverName) $tls)
+      (list "REDIS_TLS_VERIFY_CA_ONLY" (and $certs .redis.tls.verifyCAOnly) $certs)
+      (list (print $store "_TLS_CA_FILE") (and $certs .redis.tls.caKey (print "/etc/locksidecar/tls/" .redis.tls.caKey)) $certs)
+      (list (print $store "_TLS_CERT_FILE") (and $certs .redis.tls.certKey (print "/etc/locksidecar/tls/" .redis.tls.certKey)) $certs)
+      (list (print $store "_TLS_KEY_FILE") (and $certs .redis.tls.keyKey (print "/etc/locksidecar/tls/" .redis.tls.keyKey)) $certs)
+      (list "DEFAULT_TTL" .locks.ttl)
+      (list "DEFAULT_MAX_HOLD" .locks.maxHold)
+      (list "METRIC_KEYS" (join "," .locks.metricKeys))
+      (list "STATE_DIR" (and .locks.state.enabled "/var/lib/locksidecar"))
+      (list "SHUTDOWN_MODE" (.termination.mode | default (ternary "guarded" "release" $native)))
+      (list "SHUTDOWN_GRACE" (.termination.grace | default (ternary "1500ms" "25s" $native)))
+      (list "LISTEN" (ternary "" (printf "127.0.0.1:%v,[::1]:%v" .api.port .api.port) (eq (int .api.port) 5625)))
+      (list "ADMIN_LISTEN" (print ":" .admin.port))
+      (list "LOG_LEVEL" .admin.logLevel)
+      (list "LOG_FORMAT" .admin.logFormat)
+    }}
+    {{- if index . 1 }}
+    - {name: LOCKSIDECAR_{{ first . }}, value: {{ index . 1 | toString | quote }}{{ include "locksidecar._when" (last .) }}}
+    {{- end }}
+    {{- end }}
+    {{- with $postgres.listenURLKey }}
+    - {name: LOCKSIDECAR_POSTGRES_LISTEN_URL, valueFrom: {secretKeyRef: {name: {{ $postgres.existingSecret | quote }}, key: {{ . | quote }}}}}
+    {{- end }}
+    {{- range $name, $value := .extraEnv }}
+    - {name: {{ $name | quote }}, value: {{ $value | quote }}}
+    {{- end }}
+  ports:
+    - {name: lock-admin, containerPort: {{ .admin.port }}, protocol: TCP}
+  {{- with .probes.startup }}{{ if .enabled }}
+  {{- /* Istio redirects network probes to its proxy, which may not start until this probe has passed. */}}
+  startupProbe:
+    exec: {command: {{ include "locksidecar._waitCommand" $ }}}
+    periodSeconds: {{ .periodSeconds }}
+    timeoutSeconds: {{ add .timeoutSeconds 4 }}
+    failureThreshold: {{ .failureThreshold }}
+  {{- end }}{{ end }}
+  {{- range $name, $path := dict "readiness" "/readyz" "liveness" "/livez" }}
+  {{- with get $.probes $name }}{{ if .enabled }}
+  {{ $name }}Probe:
+    httpGet: {path: {{ $path }}, port: lock-admin}
+    {{- pick . "periodSeconds" "timeoutSeconds" "failureThreshold" | toYaml | nindent 4 }}
+  {{- end }}{{ end }}
+  {{- end }}
+  {{- if .termination.drain }}
+  lifecycle: {preStop: {exec: {command: [/locksidecar, drain, --url, "http://127.0.0.1:{{ .api.port }}"]}}}
+  {{- end }}
+  volumeMounts:
+    {{- if .locks.state.enabled }}
+    - {name: locksidecar-state, mountPath: /var/lib/locksidecar}
+    {{- end }}
+    {{- with $credentials }}
+    - {name: locksidecar-redis, mountPath: /etc/locksidecar/redis, readOnly: true{{ include "locksidecar._when" . }}}
+    {{- end }}
+    {{- with $certs }}
+    - {name: locksidecar-redis-tls, mountPath: /etc/locksidecar/tls, readOnly: true{{ include "locksidecar._when" . }}}
+    {{- end }}
+    {{- if $kubernetes }}
+    {{ include "locksidecar._tokenMount" . }}
+    {{- end }}
+    {{- if $postgres }}
+    - {name: locksidecar-postgres, mountPath: /etc/locksidecar/postgres, readOnly: true}
+    {{- end }}
+    {{- if $postgres.tlsSecret }}
+    - {name: locksidecar-postgres-tls, mountPath: /etc/locksidecar/tls, readOnly: true}
+    {{- end }}
+{{- end }}
+
+{{/* The startup probe's command. It uses only flags that every version of the image has. */}}
+{{- define "locksidecar._waitCommand" -}}
+{{- $command := list "/locksidecar" "wait" "--max=0s" -}}
+{{- $listen := .extraEnv.LOCKSIDECAR_LISTEN | default (print "127.0.0.1:" .api.port) | regexFind `[^,\s"']+` -}}
+{{- $url := ternary $listen (print "http://" (regexReplaceAll `^(0\.0\.0\.0|\[::\])?:` $listen "127.0.0.1:")) (hasPrefix "unix:" $listen) -}}
+{{- if or (ne $url "http://127.0.0.1:5625") .extraEnv.LOCKSIDECAR_URL }}{{ $command = append $command (print "--url=" $url) }}{{ end -}}
+{{- if .probes.startup.waitForRedis }}{{ $command = append $command "--store" }}{{ end -}}
+{{- toJson $command -}}
+{{- end }}
+
+{{- define "locksidecar._volumes" -}}
+{{- if .locks.state.enabled }}
+- {name: locksidecar-state, emptyDir: {medium: Memory, sizeLimit: {{ .locks.state.sizeLimit | quote }}}}
+{{- end }}
+{{- with include "locksidecar._credentials" . }}
+- {name: locksidecar-redis, secret: {secretName: {{ . | quote }}, defaultMode: 0444}{{ include "locksidecar._when" . }}}
+{{- end }}
+{{- with .redis.tls.existingSecret }}
+- {name: locksidecar-redis-tls, secret: {secretName: {{ . | quote }}, defaultMode: 0444}{{ include "locksidecar._when" . }}}
+{{- end }}
+{{- if eq .store.type "kubernetes" }}
+{{ include "locksidecar._tokenVolume" . }}
+{{- end }}
+{{- if eq .store.type "postgres" }}
+- {name: locksidecar-postgres, secret: {secretName: {{ .store.postgres.existingSecret | quote }}, defaultMode: 0444}}
+{{- with .store.postgres.tlsSecret }}
+- {name: locksidecar-postgres-tls, secret: {secretName: {{ . | quote }}, defaultMode: 0444}}
+{{- end }}
+{{- end }}
+{{- with .bin }}
+{{- if eq (toString $.binVolume) "image" }}
+- {name: locksidecar-bin, image: {reference: {{ include "locksidecar._image" $ }}, pullPolicy: {{ $.image.pullPolicy }}}{{ include "locksidecar._when" . }}}
+{{- else }}
+- {name: locksidecar-bin, emptyDir: {}{{ include "locksidecar._when" . }}}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The pod's service account, for the sidecar alone. automountServiceAccountToken does not affect it. */}}
+{{- define "locksidecar._tokenVolume" -}}
+- name: locksidecar-token
+  projected:
+    defaultMode: 0444
+    sources:
+      - serviceAccountToken: {path: token, expirationSeconds: 3600}
+      - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+      - downwardAPI: {items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]}
+{{- end }}
+
+{{- define "locksidecar._tokenMount" -}}
+- {name: locksidecar-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+{{- end }}
+
+{{/* An init container that copies the binary into the volume of locksidecar.binMount. An image volume needs none. */}}
+{{- define "locksidecar._binContainer" -}}
+{{- if ne (toString .binVolume) "image" -}}
+- name: locksidecar-bin
+  {{- include "locksidecar._common" . | nindent 2 }}
+  args: [install, /opt/locksidecar]
+  volumeMounts: [{name: locksidecar-bin, mountPath: /opt/locksidecar}]
+{{- end }}
+{{- end }}
+
+{{- define "locksidecar._appEnv" -}}
+- {name: LOCKSIDECAR_URL, value: "http://127.0.0.1:{{ .api.port }}"}
+{{- end }}
+
+{{/* The name of the credentials Secret, or empty if none of its keys is configured. */}}
+{{- define "locksidecar._credentials" -}}
+{{- with .redis }}{{ if or .usernameKey .passwordKey .sentinel.usernameKey .sentinel.passwordKey }}{{ .existingSecret }}{{ end }}{{ end -}}
+{{- end }}
+
+{{/* If the argument is a CEL expression, makes the list element conditional on a non-empty result. */}}
+{{- define "locksidecar._when" -}}
+{{- if hasPrefix "$cel:" (toString .) }}, $when: {{ printf "%s != ''" (trimPrefix "$cel:" .) | quote }}{{ end -}}
+{{- end }}
+
+{{/* The fields that the sidecar and the copy container share. */}}
+{{- define "locksidecar._common" -}}
+image: {{ include "locksidecar._image" . }}
+imagePullPolicy: {{ .image.pullPolicy }}
+resources:
+  {{- get .resources .resources.profile | toYaml | nindent 2 }}
+securityContext:
+  {{- include "locksidecar._securityContext" . | nindent 2 }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{- define "locksidecar._image" -}}
+"{{ .image.repository }}:{{ .image.tag | default .appVersion }}{{ with .image.digest }}@{{ . }}{{ end }}"
+{{- end }}
+
+{{/*
+The restricted settings, overridden by the securityContext value. They are defined
+here because helm upgrade --reuse-values ignores keys that are new in values.yaml.
+*/}}
+{{- define "locksidecar._securityContext" -}}
+{{- $context := dict
+  "runAsNonRoot" true
+  "readOnlyRootFilesystem" true
+  "allowPrivilegeEscalation" false
+  "privileged" false
+  "capabilities" (dict "drop" (list "ALL"))
+  "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- $overrides := ternary .securityContext (dict "runAsUser" 65532 "runAsGroup" 65532) (hasKey . "securityContext") -}}
+{{- range $field, $value := $overrides -}}
+{{- if not (has $value (list nil "")) }}{{ $_ := set $context $field $value }}{{ end -}}
+{{- end -}}
+{{- toYaml $context -}}
+{{- end }}

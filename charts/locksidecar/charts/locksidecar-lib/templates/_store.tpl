@@ -1,0 +1,21 @@
+{{/*
+Returns .values with a complete .store, in which only the selected store has settings.
+.namespace is the release's. The defaults are repeated here, because helm upgrade
+--reuse-values ignores keys that are new in values.yaml.
+*/}}
+{{- define "locksidecar._withStore" -}}
+{{- $store := mergeOverwrite (dict
+  "type" "redis"
+  "kubernetes" (dict "namespaces" list "serviceAccounts" list "leaseNamespace" "" "otherLeases" list "createRBAC" true)
+  "postgres" (dict "existingSecret" "" "urlKey" "url" "passwordKey" "" "listenURLKey" "" "tlsSecret" "" "schema" ""))
+  (deepCopy (.values.store | default dict)) -}}
+{{- $_ := set $store.kubernetes "leaseNamespace" ($store.kubernetes.leaseNamespace | default .namespace) -}}
+{{- $redis := deepCopy .values.redis -}}
+{{- if eq $store.type "etcd" -}}
+{{- $_ = set $redis "mode" "etcd" -}}
+{{- else if ne $store.type "redis" -}}
+{{- $redis = dict "mode" "" "addresses" list "existingSecret" "" "sentinel" dict "tls" (dict "enabled" false "existingSecret" "") -}}
+{{- end -}}
+{{- $extraEnv := .values.extraEnv | default dict -}}
+{{- merge (dict "store" $store "redis" $redis "extraEnv" $extraEnv "releaseNamespace" .namespace) (omit .values "store" "redis" "extraEnv") | toYaml -}}
+{{- end }}

@@ -1,0 +1,6 @@
+store:
+  type: kubernetes
+  kubernetes:
+    namespaces: [shop]
+    serviceAccounts: [orders/worker]
+    otherLeases: [shop-controller]

@@ -1,0 +1,20 @@
+{{- if include "locksidecar.enabled" . }}
+{{- $labels := include "locksidecar.labels" . | fromJson }}
+{{- range $name, $s := include "locksidecar.stores" . | fromYaml }}
+{{- if and (eq $name "default") (eq $s.store.type "kubernetes") }}
+{{- /* helm test can show only the logs of the release's namespace, so its pods need an account there. */}}
+{{- $account := print (include "locksidecar.fullname" $) "-test" }}
+{{- $_ := set $s.store.kubernetes "serviceAccounts" (append $s.store.kubernetes.serviceAccounts $account) }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: {{ $account }}, namespace: {{ $.Release.Namespace | quote }}, labels: {{ toJson $labels }}}
+automountServiceAccountToken: false
+{{- end }}
+{{- $arguments := dict "settings" $s "name" (print $s.policy "-leases") "labels" $labels }}
+{{- include "locksidecar._rbac" $arguments }}
+{{- if $.Values.guard.enabled }}
+{{- include "locksidecar._leasePolicy" $arguments }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,2 @@
+{{- include "locksidecar.rbac" . }}
+{{- include "locksidecar.leasePolicy" . }}

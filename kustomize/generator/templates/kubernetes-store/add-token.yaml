@@ -1,0 +1,1 @@
+{{- include "transformers" (dict "root" . "name" "add-token" "changes" (include "token" .)) }}
