@@ -71,8 +71,10 @@ func (s *scenario) saveArtifacts(ctx context.Context) {
 	}
 
 	write("events.txt", []byte(lines.String()), err)
-	keys, err := s.redisKeys(ctx)
-	write("redis.txt", []byte(keys), err)
+	if s.redis != "" {
+		keys, err := s.redisKeys(ctx)
+		write("redis.txt", []byte(keys), err)
+	}
 	write("journal.txt", []byte(s.transcript()), nil)
 	s.Logf("artifacts are in %s", dir)
 }

@@ -43,12 +43,14 @@ func (h helm) run(args ...string) string {
 // kubectl runs kubectl, which must succeed, and returns its output and warnings.
 func (h helm) kubectl(args ...string) string {
 	h.Helper()
-	out, err := h.try(filepath.Join(filepath.Dir(h.program), "kubectl"), args...)
+	out, err := h.try(h.kubectlProgram(), args...)
 	if err != nil {
 		h.Fatalf("kubectl %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	return out
 }
+
+func (h helm) kubectlProgram() string { return filepath.Join(filepath.Dir(h.program), "kubectl") }
 
 // forSubtest returns a copy of h that reports to t.
 func (h helm) forSubtest(t *testing.T) helm {
@@ -66,10 +68,13 @@ func (h helm) try(program string, args ...string) (string, error) {
 func (h helm) values(overrides ...string) []string {
 	repository, tag, _ := strings.Cut(h.images.sidecar, ":")
 	values := append([]string{
-		"redis.addresses={" + h.redis + "}", "locks.keyPrefix=" + h.prefix(),
+		"locks.keyPrefix=" + h.prefix(),
 		"image.repository=" + repository, "image.tag=" + tag, "image.pullPolicy=Never",
 		`injector.namespaceSelector.matchLabels.kubernetes\.io/metadata\.name=` + h.namespace,
 	}, overrides...)
+	if h.redis != "" {
+		values = append(values, "redis.addresses={"+h.redis+"}")
+	}
 
 	var args []string
 	for _, v := range values {
@@ -203,6 +208,26 @@ func TestChartClusterIntegration(t *testing.T) {
 				t.Errorf("annotations %v: class = %s with %s, want Guaranteed", annotations, got.Status.QOSClass, asJSON(got.Spec.Resources))
 			}
 		}
+	})
+
+	t.Run("pod-level resources with a LimitRange", func(t *testing.T) {
+		limits := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("200m"), corev1.ResourceMemory: resource.MustParse("256Mi")}
+		defaults := &corev1.LimitRange{ObjectMeta: metav1.ObjectMeta{Name: "defaults"}, Spec: corev1.LimitRangeSpec{
+			Limits: []corev1.LimitRangeItem{{Type: corev1.LimitTypeContainer, Default: limits}}}}
+		if _, err := s.client.CoreV1().LimitRanges(s.namespace).Create(s.ctx(), defaults, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		defer h.forSubtest(t).kubectl("delete", "limitrange", "defaults")
+
+		limited := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Labels: labels}, Spec: s.idlePodSpec()}
+		limited.Spec.Resources = &corev1.ResourceRequirements{Limits: limits}
+		s.forSubtest(t).eventually(30*time.Second, "a pod gets the defaults and stays Guaranteed", func() (bool, string) {
+			got, err := s.dryRun(limited)
+			if err != nil {
+				return false, err.Error()
+			}
+			return len(got.Spec.Containers[0].Resources.Limits) > 0 && got.Status.QOSClass == corev1.PodQOSGuaranteed, asJSON(got)
+		})
 	})
 
 	t.Run("namespace annotation", func(t *testing.T) {

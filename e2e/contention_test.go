@@ -46,7 +46,11 @@ func (s *scenario) deployment(name string, replicas int32, spec corev1.PodSpec) 
 
 // Scenario 1: two replicas compete for one lock with curl.
 func TestContentionWithCurl(t *testing.T) {
-	s := newScenario(t, "s01-contend")
+	contend(newScenario(t, "s01-contend"), time.Minute, 100)
+}
+
+// contend lets two replicas compete. Each must acquire the lock atLeast times.
+func contend(s *scenario, period time.Duration, atLeast int) {
 	s.deployment("app", 2, s.podSpec(2*time.Second, s.script(curlLoop)))
 	workers := func() map[string]int {
 		grants := map[string]int{}
@@ -60,16 +64,16 @@ func TestContentionWithCurl(t *testing.T) {
 		return len(workers()) == 2, s.transcript()
 	})
 
-	time.Sleep(time.Minute) // let the replicas compete
+	time.Sleep(period) // let the replicas compete
 	grants := workers()
 	s.checkMutualExclusion()
 	for worker, n := range grants {
-		t.Logf("%s acquired the lock %d times", worker, n)
-		if n < 100 {
-			t.Errorf("%s acquired the lock %d times in a minute, want at least 100", worker, n)
+		s.Logf("%s acquired the lock %d times", worker, n)
+		if n < atLeast {
+			s.Errorf("%s acquired the lock %d times in %s, want at least %d", worker, n, period, atLeast)
 		}
 	}
 	if len(grants) != 2 {
-		t.Errorf("%d scripts acquired the lock, want 2: a container has been restarted", len(grants))
+		s.Errorf("%d scripts acquired the lock, want 2: a container has been restarted", len(grants))
 	}
 }

@@ -90,6 +90,10 @@ func TestExamples(t *testing.T) {
 		h.kubectl("rollout", "restart", "deployment/primary")
 		h.kubectl("wait", "--for=delete", "--timeout=2m", "pod/"+first)
 		h.awaitRoutedLeader("primary")
+
+		h.kubectl("delete", "service", "primary")
+		h.kubectl("apply", "--filename", filepath.Join(examples, "leader-service.yaml"))
+		h.awaitRoutedLeader("primary")
 	})
 
 	t.Run("job", func(t *testing.T) {

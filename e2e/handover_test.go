@@ -41,7 +41,10 @@ func TestHolderPodDeleted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var times []time.Duration
 			for range 3 {
-				times = append(times, deleteHolder(t, name, bind))
+				s := newScenario(t, "s02-delete-"+name)
+				elapsed := deleteHolder(s, bind)
+				s.recordHandover("pod deleted, the application exits 200 ms after SIGTERM", name, elapsed)
+				times = append(times, elapsed)
 			}
 			slices.Sort(times)
 			t.Logf("the waiter acquired the lock %s after the application exited", times)
@@ -53,8 +56,7 @@ func TestHolderPodDeleted(t *testing.T) {
 }
 
 // deleteHolder returns the time from the application's exit to the waiter's grant.
-func deleteHolder(t *testing.T, name, bind string) time.Duration {
-	s := newScenario(t, "s02-delete-"+name)
+func deleteHolder(s *scenario, bind string) time.Duration {
 	s.startHolderAndWaiter(
 		s.podSpec(30*time.Second, s.worker(bind, "-exit-delay=200ms")),
 		s.podSpec(30*time.Second, s.worker(bind)))
@@ -65,15 +67,13 @@ func deleteHolder(t *testing.T, name, bind string) time.Duration {
 	enter := s.await(10*time.Second, "the waiter has the lock", eventFrom(journal.Enter, "waiter", time.Time{}))
 	s.checkMutualExclusion()
 	if worked := end.At.Sub(term.At); worked < 200*time.Millisecond {
-		t.Errorf("the application exited %s after SIGTERM, want at least 200ms", worked)
+		s.Errorf("the application exited %s after SIGTERM, want at least 200ms", worked)
 	}
 
 	elapsed := enter.At.Sub(end.At)
 	if elapsed < 0 {
-		t.Errorf("the waiter acquired the lock %s before the application exited, want after", -elapsed)
+		s.Errorf("the waiter acquired the lock %s before the application exited, want after", -elapsed)
 	}
-
-	s.recordHandover("pod deleted, the application exits 200 ms after SIGTERM", name, elapsed)
 	return elapsed
 }
 

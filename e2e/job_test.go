@@ -39,7 +39,11 @@ func (s *scenario) awaitJob(timeout time.Duration, find func() (*batchv1.Job, er
 
 // Scenario 10: the sidecar does not prevent a Job or a CronJob from completing.
 func TestJobsComplete(t *testing.T) {
-	s := newScenario(t, "s10-job")
+	completeJobs(newScenario(t, "s10-job"), 5*time.Second)
+}
+
+// completeJobs runs a Job and a CronJob, which must complete within the limit after the application exits.
+func completeJobs(s *scenario, limit time.Duration) {
 	spec := s.podSpec(30*time.Second, s.worker("-rounds=1", "-hold=1s"))
 	spec.RestartPolicy = corev1.RestartPolicyNever
 	template := batchv1.JobSpec{BackoffLimit: new(int32(0)), Template: corev1.PodTemplateSpec{Spec: spec}}
@@ -49,17 +53,17 @@ func TestJobsComplete(t *testing.T) {
 	}
 
 	check := func(what string, after, seen time.Time) {
-		t.Helper()
+		s.Helper()
 		end := s.await(time.Second, "the application has exited", exitAfter(after))
-		t.Logf("%s was complete %s after the application exited", what, seen.Sub(end.At))
-		if elapsed := seen.Sub(end.At); elapsed > 5*time.Second {
-			t.Errorf("%s was complete %s after the application exited, want at most 5s", what, elapsed)
+		s.Logf("%s was complete %s after the application exited", what, seen.Sub(end.At))
+		if elapsed := seen.Sub(end.At); elapsed > limit {
+			s.Errorf("%s was complete %s after the application exited, want at most %s", what, elapsed, limit)
 		}
 	}
 
 	start := time.Now()
 	if _, err := jobs.Create(s.ctx(), &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: "job"}, Spec: template}, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
+		s.Fatal(err)
 	}
 
 	seen, _ := s.awaitJob(time.Minute, func() (*batchv1.Job, error) { return jobs.Get(s.ctx(), "job", metav1.GetOptions{}) })
@@ -71,7 +75,7 @@ func TestJobsComplete(t *testing.T) {
 	}}
 
 	if _, err := s.client.BatchV1().CronJobs(s.namespace).Create(s.ctx(), cron, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
+		s.Fatal(err)
 	}
 
 	seen, created := s.awaitJob(2*time.Minute, func() (*batchv1.Job, error) {
@@ -90,6 +94,6 @@ func TestJobsComplete(t *testing.T) {
 	check("the CronJob's job "+created.Name, start, seen)
 	s.checkMutualExclusion()
 	if got := len(journal.Holds(s.events())); got != 2 {
-		t.Errorf("the lock was acquired %d times, want 2: once by each job", got)
+		s.Errorf("the lock was acquired %d times, want 2: once by each job", got)
 	}
 }

@@ -75,7 +75,7 @@ func (s *scenario) script(text string) corev1.Container {
 
 // podSpec returns a pod with the application and a native sidecar.
 func (s *scenario) podSpec(grace time.Duration, app corev1.Container) corev1.PodSpec {
-	return corev1.PodSpec{
+	spec := corev1.PodSpec{
 		InitContainers: []corev1.Container{s.sidecar()},
 		Containers:     []corev1.Container{app},
 		Volumes: []corev1.Volume{
@@ -87,6 +87,13 @@ func (s *scenario) podSpec(grace time.Duration, app corev1.Container) corev1.Pod
 		EnableServiceLinks:            new(false),
 		AutomountServiceAccountToken:  new(false),
 	}
+
+	if s.injected != nil {
+		chart := s.injected.Spec.DeepCopy()
+		spec.InitContainers = chart.InitContainers
+		spec.Volumes = append(spec.Volumes, chart.Volumes...)
+	}
+	return spec
 }
 
 // startPod creates the pod.

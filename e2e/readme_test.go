@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -41,13 +42,14 @@ func TestReadmeCommands(t *testing.T) {
 
 	t.Cleanup(func() {
 		if out, err := shell(context.Background(), `helm uninstall locksidecar --namespace locksidecar --wait
-			kubectl delete --namespace default --ignore-not-found --now cronjob/nightly-report job/one job/two deployment/redis service/redis
+			kubectl delete --namespace default --ignore-not-found --now pod/demo cronjob/nightly-report job/one job/two deployment/redis service/redis
 			kubectl delete --ignore-not-found namespace locksidecar`); err != nil {
 			t.Errorf("clean-up failed: %v\n%s", err, out)
 		}
 	})
 
 	out, err := shell(t.Context(), match[1]+`
+		kubectl apply --namespace default -f examples/kubernetes/cronjob.yaml
 		for run in one two; do kubectl create job --namespace default --from=cronjob/nightly-report $run; done
 		for run in one two; do kubectl wait --namespace default --for=condition=Complete --timeout=2m job/$run; done
 		kubectl logs --namespace default --selector app=nightly-report --container app --tail=-1
@@ -57,10 +59,16 @@ func TestReadmeCommands(t *testing.T) {
 	}
 }
 
+// toolsMutex keeps parallel scenarios from writing the same files at once.
+var toolsMutex sync.Mutex
+
 // buildTools builds Go commands into a directory that scenarios share, writes the
 // cluster's kubeconfig there, and returns the directory.
 func (s *scenario) buildTools(packages map[string]string) string {
 	s.Helper()
+	toolsMutex.Lock()
+	defer toolsMutex.Unlock()
+
 	dir := filepath.Join(s.kindCluster.dir, "tools")
 	for name, pkg := range packages {
 		build := exec.CommandContext(s.ctx(), "go", "build", "-o", filepath.Join(dir, name), pkg)
@@ -69,6 +77,9 @@ func (s *scenario) buildTools(packages map[string]string) string {
 		}
 	}
 
+	if _, err := os.Stat(filepath.Join(dir, "kubeconfig")); err == nil {
+		return dir // another scenario may be reading it
+	}
 	config, err := s.provider.KubeConfig(s.name, false)
 	if err != nil {
 		s.Fatal(err)

@@ -25,7 +25,10 @@ type scenario struct {
 	*kindCluster
 	namespace string
 	dir       string // journal directory on the host
-	redis     string // address of the Redis that the sidecars use
+	redis     string // address of the Redis that the sidecars use; empty with Leases
+
+	// injected is a pod with the chart's sidecar. If it is set, podSpec uses that sidecar.
+	injected *corev1.Pod
 }
 
 // ctx returns a context that is cancelled when the test ends.

@@ -24,7 +24,10 @@ while :; do sleep 0.05; record beat; done
 // sidecar of the other is killed. Each permit passes to one waiter.
 func TestSemaphoreAcrossPods(t *testing.T) {
 	skipIfShort(t)
-	s := newScenario(t, "semaphore")
+	shareSemaphore(newScenario(t, "semaphore"))
+}
+
+func shareSemaphore(s *scenario) {
 	app := s.script(workUntilStopped)
 	app.Command = append([]string{"/opt/locksidecar/locksidecar", "exec", "--limit=2", "--ttl=5s", "pool", "--"}, app.Command...)
 	app.VolumeMounts = append(app.VolumeMounts, corev1.VolumeMount{Name: "bin", MountPath: "/opt/locksidecar"})
@@ -51,7 +54,7 @@ func TestSemaphoreAcrossPods(t *testing.T) {
 	entered := s.await(time.Minute, "d works", eventFrom(journal.Enter, "d", time.Time{}))
 	s.await(time.Minute, "c still works", eventFrom(journal.Beat, "c", entered.At))
 	if got := journal.MaxHolders(s.events()); got != 2 {
-		t.Errorf("up to %d pods worked at the same time, want 2; the journal:\n%s", got, s.transcript())
+		s.Errorf("up to %d pods worked at the same time, want 2; the journal:\n%s", got, s.transcript())
 	}
 }
 
