@@ -43,10 +43,11 @@ func binaryCases(t *test) {
 	t.run("a lock can be listed and broken", func(t *test) {
 		sidecar := t.startSidecar()
 		sidecar.Must(http.StatusCreated, "POST", "/locks/report", "ttl=5m")
-		t.startSidecar().Must(http.StatusConflict, "POST", "/locks/report", "")
+		other := t.startSidecar()
+		other.Must(http.StatusConflict, "POST", "/locks/report", "")
 
-		t.startCommand("ls", "--direct").WantExit(0, "report", "shop/web-0")
-		t.startCommand("break", "--direct", "--yes", "report").WantExit(0)
+		t.startCommand("ls", "--all", "--url", other.URL).WantExit(0, "report", "shop/web-0")
+		t.startCommand("break", "--yes", "report").WantExit(0)
 		if got, want := t.lease("lock-report").Spec.HolderIdentity, "locksidecar/shop/web-0 (broken)"; got != want {
 			t.Errorf("holderIdentity = %q, want %q", got, want)
 		}
@@ -64,7 +65,7 @@ func binaryCases(t *test) {
 		if body := sidecar.Must(http.StatusServiceUnavailable, "POST", "/locks/k", ""); !strings.Contains(body, problem) || !strings.Contains(body, remedy) {
 			t.Errorf("response = %s, want the verb and the remedy", body)
 		}
-		t.startCommand("exec", "--direct", "k", "--", "true").WantExit(69, problem, remedy)
+		t.startCommand("exec", "--direct", "--nonblock", "k", "--", "true").WantExit(69, problem, remedy)
 	})
 
 	t.run("a short-lived process deletes unused Leases", func(t *test) {
