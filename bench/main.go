@@ -36,6 +36,7 @@ var benchmarks = []benchmark{
 	{"redlock", redlock},
 	{"etcd", etcd},
 	{"etcd-held", etcdHeld},
+	{"postgres", postgres},
 	{"distant", distant},
 	{"killed", killed},
 	{"growth", growth},

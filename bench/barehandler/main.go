@@ -41,7 +41,7 @@ type handler struct {
 
 func main() {
 	addrs := flag.String("store", "127.0.0.1:6379", "comma-separated addresses of the store")
-	library := flag.String("library", "", "redsync, rueidislock or etcd (default: two scripts on one Redis)")
+	library := flag.String("library", "", "redsync, rueidislock, etcd or lock-table (default: two scripts on one Redis)")
 	listen := flag.String("listen", "127.0.0.1:5625", "address to serve on")
 	flag.Parse()
 

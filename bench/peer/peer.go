@@ -31,6 +31,7 @@ var Libraries = map[string]func(addrs []string) (Library, error){
 	"redsync":     Redsync,
 	"rueidislock": Rueidislock,
 	"etcd":        EtcdMutex,
+	"lock-table":  LockTable,
 }
 
 // Redsync returns locks that try once.
