@@ -14,7 +14,7 @@ import (
 const strictRetryInterval = 500 * time.Millisecond
 
 // checksLoggedByStore have warnings that the store logs as soon as they begin.
-var checksLoggedByStore = []string{diagnosis.CheckClockStep, diagnosis.CheckPermissions, diagnosis.CheckRestartGuard}
+var checksLoggedByStore = []string{diagnosis.CheckClockStep, diagnosis.CheckPermissions, diagnosis.CheckRestartGuard, diagnosis.CheckNotifications}
 
 // RequireSafe waits until the store's configuration can be checked. It fails if the
 // configuration is unsafe for locks, or if ctx ends first.
