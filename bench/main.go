@@ -37,6 +37,7 @@ var benchmarks = []benchmark{
 	{"etcd", etcd},
 	{"etcd-held", etcdHeld},
 	{"postgres", postgres},
+	{"kubernetes", kubernetes},
 	{"distant", distant},
 	{"killed", killed},
 	{"growth", growth},
