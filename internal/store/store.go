@@ -55,7 +55,8 @@ type Store interface {
 // EventHandler receives a store's events. Its functions must not block.
 type EventHandler struct {
 	// Offered reports that a claim of this process is next. The claim has a short time
-	// to call Acquire, which accepts the lock or confirms that the claim still waits.
+	// to call Acquire, which accepts the lock or confirms that the claim still waits. The
+	// event is also sent to a claim that becomes the first waiter behind a minimum hold.
 	Offered func(Key, Token)
 
 	// Revalidate reports that the store may have lost locks or may expire them early,
@@ -100,6 +101,9 @@ type Claim interface {
 	// Release removes the claim's lock or queue entry. A released lock stays unavailable
 	// for minHoldLeft, which is 0 unless the claim is exclusive. ErrTaken and ErrGone mean
 	// that the claim did not hold the lock; the result is valid with them too.
+	//
+	// With a positive minHoldLeft, Release succeeds only if the claim's minimum hold is
+	// stored as durably as a grant. This applies to a repeated call too.
 	Release(ctx context.Context, minHoldLeft time.Duration) (ReleaseResult, error)
 }
 

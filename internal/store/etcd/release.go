@@ -41,7 +41,7 @@ func (c *claim) release(ctx context.Context, minHoldEnd time.Time) (next store.T
 		switch {
 		case err != nil:
 			return next, err
-		case c.entry == nil && c.released:
+		case c.entry == nil && c.wasReleased(q, minHoldEnd):
 			return next, nil // only the response to the earlier attempt was lost
 		case c.entry == nil:
 			return next, q.lossError()
@@ -64,6 +64,15 @@ func (c *claim) release(ctx context.Context, minHoldEnd time.Time) (next store.T
 		c.released = true
 	}
 	return next, err
+}
+
+// wasReleased reports whether an earlier attempt has released the claim, which has no entry
+// in q. Only its tombstone proves that a minimum hold was stored.
+func (c *claim) wasReleased(q *queue, minHoldEnd time.Time) bool {
+	if !time.Now().Before(minHoldEnd) {
+		return c.released
+	}
+	return q.head != nil && q.head.owner == c.Token() && q.head.value.Ended == store.LockMinHold
 }
 
 // deleteEntry returns the token of the head if the entry blocked it and it is a waiter of

@@ -147,6 +147,10 @@ func (c *claim) Release(ctx context.Context, minHold time.Duration) (result stor
 				s.offerLocked(l, next)
 			}
 		}
+
+		if l.inMinHold() && len(l.queue) > 0 {
+			s.notifyWaiterLocked(l.queue[0])
+		}
 		return err
 	})
 	return result, err
@@ -158,7 +162,7 @@ func (c *claim) leaveLocked(l *lock, minHold time.Duration) error {
 
 	g := l.find(c.Token())
 	switch {
-	case g == nil && l.released == c.Token(): // a retry after a lost response
+	case g == nil && l.released == c.Token() && (minHold == 0 || l.inMinHold()): // a retry after a lost response
 		return nil
 	case g == nil:
 		return l.lossError()

@@ -59,6 +59,8 @@ func (l *lock) find(token store.Token) *grant {
 
 func (l *lock) free() bool { return len(l.holders) == 0 }
 
+func (l *lock) inMinHold() bool { return !l.free() && l.holders[0].ended == store.LockMinHold }
+
 // hasNoTTL reports whether the key has a value that never expires, which is not a lock.
 func (l *lock) hasNoTTL() bool { return !l.free() && l.holders[0].expires == 0 }
 

@@ -143,7 +143,11 @@ func (s *Server) offerLocked(l *lock, c *claim) {
 	g := s.grantLocked(l, c)
 	g.expires = min(g.expires, l.now.Add(offerTimeout))
 	g.offeredTo = c.process
+	s.notifyWaiterLocked(c)
+}
 
+// notifyWaiterLocked asks a waiter to call Acquire.
+func (s *Server) notifyWaiterLocked(c *claim) {
 	for handler, process := range s.listeners {
 		if process == c.process {
 			handler.Offered(c.spec.Key, c.Token())

@@ -157,6 +157,9 @@ func (c *claim) Release(ctx context.Context, minHold time.Duration) (store.Relea
 	if isFailure(outcome) {
 		return store.ReleaseResult{}, outcome
 	}
+	if outcome == nil && minHold > 0 && r.acked < c.store.config.MinReplicas {
+		return store.ReleaseResult{}, notReplicated(r.acked, c.store.config.MinReplicas)
+	}
 
 	result, err := r.releaseResult()
 	if err != nil {

@@ -238,6 +238,30 @@ func TestMinReplicas(t *testing.T) {
 	wantFailure(t, s.Ping(within(t, timeout)), store.ReasonNotReplicated, certain)
 }
 
+func TestMinimumHoldWaitsForReplicas(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Config{}.StartReplicated(t, 1).Servers
+	s := open(t, Config{MinReplicas: 1}, servers[0])
+	mustRelease(t, holdKey(t, s, "replicated"), time.Hour)
+	wantExists(t, servers[1], "lock:replicated", true)
+
+	holder := hold(t, s)
+	servers[1].Stop()
+	for range 2 { // the second call finds the minimum hold on the master
+		_, err := holder.Release(within(t, 2*time.Second), time.Hour)
+		wantFailure(t, err, store.ReasonNotReplicated, uncertain)
+	}
+}
+
+func holdKey(t *testing.T, s *Store, key store.Key) store.Claim {
+	t.Helper()
+	c := newClaim(s, key)
+	if result, err := c.Acquire(t.Context(), 0); result.Fence == 0 {
+		t.Fatalf("Acquire() = %+v, %v, want a grant", result, err)
+	}
+	return c
+}
+
 // A faulty proxy can deliver the reply to one request as the reply to another.
 func TestReplyToAnotherRequestIsRejected(t *testing.T) {
 	t.Parallel()

@@ -57,6 +57,9 @@ func (c *claim) Release(ctx context.Context, minHold time.Duration) (store.Relea
 		}
 		p.launch(i, task.run)
 	}
+	if minHold > 0 {
+		return store.ReleaseResult{}, p.awaitMinHold(ctx)
+	}
 	p.wait(ctx, p.quorumKnown, p.agreed)
 
 	// The next waiter gets no fence, because it has only the head's vote so far.
@@ -71,6 +74,22 @@ func (c *claim) Release(ctx context.Context, minHold time.Duration) (store.Relea
 		return result, nil
 	}
 	return result, p.failure(false)
+}
+
+// awaitMinHold returns the outcome of a release with a minimum hold. Unlike a plain release,
+// it must succeed on a majority, because the other nodes would grant the lock.
+func (p *poll) awaitMinHold(ctx context.Context) error {
+	mayBeStored := func(r response) bool { return !r.rejected() }
+	known := func() bool { return p.majority(response.succeeded) || !p.majority(mayBeStored) }
+	p.wait(ctx, known, known)
+
+	switch {
+	case p.majority(response.succeeded):
+		return nil
+	case !p.majority(mayBeStored):
+		return p.rejection()
+	}
+	return p.failure(false)
 }
 
 // releaseTask removes one vote from its node.
@@ -121,12 +140,13 @@ func (t *releaseTask) send() (result store.ReleaseResult, err error) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), t.timeout)
 	defer cancel()
+	minHold := max(0, time.Until(t.holdUntil))
 	err = v.call(ctx, func(ctx context.Context) (err error) {
-		result, err = v.claim.Release(ctx, max(0, time.Until(t.holdUntil)))
+		result, err = v.claim.Release(ctx, minHold)
 		return err
 	})
 
-	if isRejection(err) && v.mayBeDeleted {
+	if isRejection(err) && v.mayBeDeleted && minHold == 0 {
 		err = nil // an earlier release removed the vote
 	}
 	if err == nil || isUnknown(err) {

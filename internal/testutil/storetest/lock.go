@@ -158,6 +158,27 @@ var lockCases = []testCase{
 		}
 		t.wantInfo(t.inspect(key), store.LockMinHold, longTTL/2)
 	}},
+	{"a release with a minimum hold succeeds only while that hold is stored", func(t *test) {
+		c, _ := t.newHolder(0)
+		t.release(c, longTTL/2, nil)
+		t.release(c, longTTL/2, nil) // a retry after a lost response
+		t.wantInfo(t.inspect(key), store.LockMinHold, longTTL/2)
+
+		t.release(t.claim(1, store.ClaimSpec{Token: t.inspect(key).Token}), 0, nil) // as break does
+		t.wantFree(key)
+
+		c, _ = t.newHolder(0)
+		t.release(c, 0, nil)
+		t.wantFree(key)
+		t.release(c, longTTL/2, store.ErrGone)
+		t.wantFree(key)
+	}},
+	{"a minimum hold can last for a year", func(t *test) {
+		const year = 366 * 24 * time.Hour
+		c, _ := t.newHolder(0)
+		t.release(c, year, nil)
+		t.wantInfo(t.wantRefused(t.claim(1, store.ClaimSpec{})).LockInfo, store.LockMinHold, year)
+	}},
 	{"a broken lock blocks the key until its lease expires", func(t *test) {
 		c, _ := t.newHolder(0)
 		for range 2 {

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -224,6 +225,51 @@ var queueCases = []testCase{
 		}
 		t.eventually("the broken lease to expire", func() bool { return t.acquire(second).Fence > 0 || t.acquire(first).Fence > 0 })
 		t.wantHeld(first)
+	}},
+	{"each waiter that becomes first is notified of a minimum hold", func(t *test) {
+		var notified sync.Map // of tokens
+		ctx, cancel := context.WithCancel(t.Context())
+		var listeners sync.WaitGroup
+		defer listeners.Wait()
+		defer cancel()
+		for _, s := range t.Stores[1:] {
+			listeners.Go(func() {
+				s.Listen(ctx, store.EventHandler{
+					Offered:    func(_ store.Key, to store.Token) { notified.Store(to, true) },
+					Revalidate: func(string) {},
+				})
+			})
+		}
+
+		// A store can lose notifications while it connects, so one complete round is enough.
+		for round := range 10 {
+			spec := store.ClaimSpec{Key: store.Key(fmt.Sprint("round/", round))}
+			leaving := t.claim(0, spec)
+			t.wantGranted(leaving)
+
+			spec.Waits = true
+			waiters := []store.Claim{t.claim(1, spec), t.claim(2, spec)}
+			for _, c := range waiters {
+				t.wantRefused(c)
+			}
+
+			t.release(leaving, longTTL, nil)
+			complete := true
+			for _, c := range waiters {
+				complete = complete && within(offerTimeout/2, func() bool {
+					_, ok := notified.Load(c.Token())
+					return ok
+				})
+				t.wantInfo(t.wantRefused(c).LockInfo, store.LockMinHold, longTTL)
+				if _, err := c.Release(t.context(), 0); err != nil && !store.IsLoss(err) {
+					t.Fatalf("Release of a waiter = %v, want it to leave the queue", err)
+				}
+			}
+			if complete {
+				return
+			}
+		}
+		t.Error("in no round were both waiters notified")
 	}},
 	{"a lost queue is rebuilt in its original order", func(t *test) {
 		if t.Durable {

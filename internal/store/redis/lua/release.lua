@@ -69,9 +69,13 @@ else
   redis.call('ZREM', queue_key, token)
   redis.call('HDEL', entries_key, token, 'limit:' .. token)
   local last_released = redis.call('HMGET', record_key, 'released')[1]
-  if last_released == token_end or last_released == token
-    or released_key and redis.call('ZRANK', released_key, token_end) then
-    status = 'ok' -- a retry of a release that succeeded
+  local retried = last_released == token_end or last_released == token
+    or released_key and redis.call('ZRANK', released_key, token_end)
+  if retried and min_hold == 0 then
+    status = 'ok'
+  elseif retried and lock.holder == tombstone then
+    status = 'ok'
+    redis.call('HSET', record_key, 'released', token_end) -- WAIT needs a write on this connection
   end
 end
 
@@ -134,6 +138,19 @@ local function hand_over()
 
   local fence = next_fence(redis.call('HMGET', record_key, 'fence')[1], tonumber(min_fence or 0))
   return fence and admit_waiters(lock, fence, direct)
+end
+
+-- notify_first_waiter makes the first waiter poll. One that has an ID then leaves the queue,
+-- and its release notifies the next.
+local function notify_first_waiter()
+  local waiter, _, _, owner = first_waiter()
+  if waiter then
+    publish('#wake:' .. owner, waiter .. ' ' .. lock_key)
+  end
+end
+
+if lock.holder and string.sub(lock.holder, -10) == '/-min_hold' then
+  pcall(notify_first_waiter)
 end
 
 local ok, result = pcall(hand_over)

@@ -1,0 +1,44 @@
+package store_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+func TestRunKeysAreDistinctAndReversible(t *testing.T) {
+	for _, c := range []struct {
+		key  store.Key
+		id   string
+		want store.Key
+	}{
+		{"import", "42", "import@42"},
+		{"a@b", "c", "a@b@c"},
+		{"a", "b@c", "a@b%40c"},
+		{"a", "b%40c", "a@b%2540c"},
+		{"mail", "<1 é/>", "mail@<1 é/>"},
+	} {
+		run, err := store.RunKey(c.key, c.id)
+		if run != c.want || err != nil {
+			t.Errorf("RunKey(%q, %q) = %q, %v; want %q", c.key, c.id, run, err, c.want)
+		}
+		if key, id, ok := run.SplitRun(); key != c.key || id != c.id || !ok {
+			t.Errorf("%q.SplitRun() = %q, %q, %v; want %q, %q", run, key, id, ok, c.key, c.id)
+		}
+	}
+}
+
+func TestRunKeyRejectsInvalidIDs(t *testing.T) {
+	for id, want := range map[string]string{
+		"":                       "empty",
+		" ":                      "empty",
+		"a\r":                    "control character",
+		"\xff":                   "UTF-8",
+		strings.Repeat("@", 200): "at most 512",
+	} {
+		if _, err := store.RunKey("k", id); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("RunKey(k, %q) = %v, want an error with %q", id, err, want)
+		}
+	}
+}
