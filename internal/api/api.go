@@ -123,7 +123,8 @@ type Entry struct {
 
 // StoredLock is an element of GET /locks?all=true.
 type StoredLock struct {
-	Key store.Key `json:"key"`
+	Key  store.Key `json:"key"`
+	Done bool      `json:"done,omitempty"` // the record of a successful run
 	*LockInfo
 }
 

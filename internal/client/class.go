@@ -34,7 +34,7 @@ func Classify(err error) Class {
 // contention, so a problem that needs an operator must never map to it.
 func classifyProblem(code string) Class {
 	switch code {
-	case "held", "queued", "wait_timeout", "owner_busy", "owner_mismatch", "parameter_mismatch", "not_held":
+	case "done", "not_done", "held", "queued", "wait_timeout", "owner_busy", "owner_mismatch", "parameter_mismatch", "not_held":
 		return ClassConflict
 	case "lost":
 		return ClassLost

@@ -51,11 +51,12 @@ type route struct {
 
 var routes = []route{
 	{"POST", "/locks/*", (*handler).acquire, acquireParams},
-	{"GET", "/locks/*", (*handler).get, []string{"fencing_token", "owner", "queue"}},
-	{"PATCH", "/locks/*", (*handler).extend, []string{"ttl", "max_hold", "note", "fencing_token", "owner"}},
-	{"DELETE", "/locks/*", (*handler).release, []string{"fencing_token", "owner", "min_hold", "force"}},
+	{"GET", "/locks/*", (*handler).get, []string{"id", "fencing_token", "owner", "queue"}},
+	{"PATCH", "/locks/*", (*handler).extend, []string{"id", "ttl", "max_hold", "note", "fencing_token", "owner"}},
+	{"DELETE", "/locks/*", (*handler).release, []string{"id", "fencing_token", "owner", "done", "keep", "min_hold", "force"}},
+	{"DELETE", "/done/*", (*handler).deleteDone, []string{"id"}},
 	{"GET", "/holders/*", (*handler).getHolders, nil},
-	{"GET", "/locks", (*handler).list, []string{"all", "cursor"}},
+	{"GET", "/locks", (*handler).list, []string{"all", "cursor", "prefix"}},
 	{"DELETE", "/locks", (*handler).releaseMany, []string{"owner", "all"}},
 	{"GET", "/", (*handler).status, []string{"search", "limit", "oldest"}},
 	{"POST", "/drain", (*handler).drain, nil},

@@ -25,6 +25,7 @@ type Locks interface {
 	Extend(key store.Key, h locker.Handle, terms locker.Terms) (locker.Status, error)
 	Release(key store.Key, h locker.Handle, options locker.ReleaseOptions) error
 	ReleaseWhere(owner string, all bool) (released, unconfirmed []store.Key)
+	DeleteDone(key store.Key) error
 	Drain()
 
 	httpconn.Grants

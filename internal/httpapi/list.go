@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store"
 )
 
 // A list needs memory for each of its locks, so further requests wait for their turn.
@@ -42,8 +43,11 @@ func (t turns) release() { <-t }
 func (h *handler) list(w http.ResponseWriter, r *http.Request, in *input) error {
 	all := in.boolean("all", false)
 	cursor := in.cursor()
-	if in.has("cursor") && !all {
-		in.fail("invalid_parameter", "cursor", "cursor requires all=true")
+	prefix := in.text("prefix", store.MaxKeyBytes)
+	for _, name := range []string{"cursor", "prefix"} {
+		if in.has(name) && !all {
+			in.fail("invalid_parameter", name, name+" requires all=true")
+		}
 	}
 	if in.err != nil {
 		return in.err
@@ -60,9 +64,9 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request, in *input) error 
 
 	switch {
 	case in.has("cursor"):
-		return h.listPage(w, r, cursor)
+		return h.listPage(w, r, cursor, prefix)
 	case all:
-		return h.listAll(w, r)
+		return h.listAll(w, r, prefix)
 	default:
 		h.listLocal(w)
 		return nil

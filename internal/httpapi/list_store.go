@@ -46,12 +46,12 @@ func (in *input) cursor() string {
 }
 
 // listPage lists one page of the locks of all sidecars.
-func (h *handler) listPage(w http.ResponseWriter, r *http.Request, cursor string) error {
+func (h *handler) listPage(w http.ResponseWriter, r *http.Request, cursor, prefix string) error {
 	start := time.Now()
 	found, scanErr := h.Locks.Scan(r.Context(), cursor, func(keys int) bool {
 		return keys >= pageKeys || time.Since(start) >= pageScanTime
 	})
-	stored, err := h.Locks.InspectAll(r.Context(), found.Keys)
+	stored, err := h.Locks.InspectAll(r.Context(), withPrefix(found.Keys, prefix))
 	err = cmp.Or(scanErr, err)
 	if err != nil && len(stored) == 0 && found.Next == "" {
 		return scanProblem(err)
@@ -70,7 +70,7 @@ func (h *handler) listPage(w http.ResponseWriter, r *http.Request, cursor string
 // listAll lists the locks of all sidecars in one response, sorted by key. Only the keys
 // are in memory together. If time or memory runs out, or the store fails after some locks
 // were read, the response has those and "complete": false.
-func (h *handler) listAll(w http.ResponseWriter, r *http.Request) error {
+func (h *handler) listAll(w http.ResponseWriter, r *http.Request, prefix string) error {
 	ctx, cancel := context.WithTimeout(r.Context(), listAllTimeout)
 	defer cancel()
 
@@ -79,6 +79,7 @@ func (h *handler) listAll(w http.ResponseWriter, r *http.Request) error {
 		return time.Since(start) >= listAllScanTime || h.LowMemory()
 	})
 
+	found.Keys = withPrefix(found.Keys, prefix)
 	list := newListWriter(w)
 	for keys := range slices.Chunk(found.Keys, store.ScanSize) {
 		stored, err := h.Locks.InspectAll(ctx, keys)
@@ -99,8 +100,14 @@ func (h *handler) listAll(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// withPrefix removes the keys that do not start with prefix.
+func withPrefix(keys []store.Key, prefix string) []store.Key {
+	return slices.DeleteFunc(keys, func(key store.Key) bool { return !strings.HasPrefix(string(key), prefix) })
+}
+
 func wireStoredLock(lock locker.StoredLock) api.StoredLock {
-	return api.StoredLock{Key: lock.Key, LockInfo: api.NewLockInfo(lock.LockInfo)}
+	_, _, isRun := lock.Key.SplitRun()
+	return api.StoredLock{Key: lock.Key, Done: isRun && lock.State == store.LockMinHold, LockInfo: api.NewLockInfo(lock.LockInfo)}
 }
 
 func scanProblem(err error) error {

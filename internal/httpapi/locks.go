@@ -67,7 +67,7 @@ func (h *handler) extend(w http.ResponseWriter, r *http.Request, in *input) erro
 // release serves DELETE /locks/{key}. It completes even if the client disconnects.
 func (h *handler) release(w http.ResponseWriter, r *http.Request, in *input) error {
 	handle := in.handle()
-	options := locker.ReleaseOptions{Force: in.boolean("force", false)}
+	options := locker.ReleaseOptions{Force: in.boolean("force", false), Keep: in.keep()}
 	if in.has("min_hold") {
 		options.MinHold = new(in.duration("min_hold", 0, 0, locker.MaxMinHoldAtRelease))
 	}
@@ -76,6 +76,9 @@ func (h *handler) release(w http.ResponseWriter, r *http.Request, in *input) err
 	}
 
 	err := h.Locks.Release(in.key, handle, options)
+	if errors.Is(err, locker.ErrMinHoldNotExclusive) && options.Keep > 0 {
+		return &problem{Code: "invalid_done", Parameter: "done", Detail: "done needs an exclusive lock"}
+	}
 	if errors.Is(err, locker.ErrMinHoldNotExclusive) {
 		return &problem{Code: "invalid_min_hold", Parameter: "min_hold", Detail: err.Error()}
 	}

@@ -33,6 +33,14 @@ var internalError = problemType{
 var problemTypes = []problemType{
 	// Conflicts and limits.
 	{
+		code:    "done",
+		status:  http.StatusConflict,
+		title:   "this run has already succeeded",
+		detail:  "skip the work",
+		docs:    "Only for a request with `id`. `holder` says who did the work and when it began. The record is kept for `expires_in_ms`.",
+		matches: isDone,
+	},
+	{
 		code:    "wait_timeout",
 		status:  http.StatusConflict,
 		title:   "timed out waiting for the lock",
@@ -89,6 +97,13 @@ var problemTypes = []problemType{
 		title:   "this sidecar does not hold the lock",
 		docs:    "Stop any work that needs the lock. `state`, `holder` and `expires_in_ms` describe the key in the store.",
 		matches: is(locker.ErrNotHeld),
+	},
+	{
+		code:    "not_done",
+		status:  http.StatusNotFound,
+		title:   "the key has no done record",
+		detail:  "the run has not succeeded, or its record has expired; nothing was changed",
+		matches: is(locker.ErrNotDone),
 	},
 	{
 		code:    "lost",
@@ -317,6 +332,24 @@ var problemTypes = []problemType{
 		status: http.StatusBadRequest,
 		title:  "invalid min_hold",
 		docs:   "Use a duration with a unit. DELETE accepts up to `366d`.",
+	},
+	{
+		code:   "invalid_id",
+		status: http.StatusBadRequest,
+		title:  "invalid id",
+		docs:   "Use text without control characters. `KEY@ID` can have 512 bytes. `id` cannot be combined with `limit`, `shared` or `min_hold`.",
+	},
+	{
+		code:   "invalid_done",
+		status: http.StatusBadRequest,
+		title:  "invalid done",
+		docs:   "Use `true` or `false`. `true` needs an exclusive lock, and cannot be combined with `min_hold`.",
+	},
+	{
+		code:   "invalid_keep",
+		status: http.StatusBadRequest,
+		title:  "invalid keep",
+		docs:   "Use a duration from `1s` to `366d`, together with `done`.",
 	},
 	{
 		code:   "invalid_note",

@@ -55,6 +55,9 @@ func requestKey(r *http.Request) (store.Key, error) {
 		name, ok = strings.CutPrefix(r.URL.Path, holdersPath)
 	}
 	if !ok {
+		name, ok = strings.CutPrefix(r.URL.Path, donePath)
+	}
+	if !ok {
 		return "", nil
 	}
 
@@ -73,7 +76,7 @@ func requestKey(r *http.Request) (store.Key, error) {
 // URLs. Many clients resolve dot segments, and would acquire another lock for the same text.
 func checkSlashes(path string) error {
 	segments := strings.Split(path, "/")
-	segments = segments[min(2, len(segments)):] // after /locks/ or /holders/
+	segments = segments[min(2, len(segments)):] // after /locks/, /holders/ or /done/
 	for i, segment := range segments {
 		segment, _ = url.PathUnescape(segment)
 		switch {
@@ -105,6 +108,7 @@ func newInput(r *http.Request, body []byte, allowed []string) *input {
 		in.parseBody(strings.Join(r.Header.Values("Content-Type"), ","), body)
 	}
 	in.parseConditions(r)
+	in.applyID()
 	return in
 }
 

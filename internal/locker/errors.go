@@ -41,6 +41,7 @@ type HeldError struct {
 	store.LockInfo
 	HeldHere bool // a holder is a client of this sidecar
 	TimedOut bool // the wait time elapsed
+	Done     bool // the run has succeeded; see Request.Once
 }
 
 func (e *HeldError) Error() string { return "the lock is held" }

@@ -39,6 +39,13 @@ func (t *table) offerLocked(key store.Key, token store.Token, now clock.Instant)
 	t.expediteReleaseLocked(c, now)
 }
 
+func (t *table) handOver(key store.Key, result store.ReleaseResult, sent clock.Instant) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	t.handOverLocked(key, result, sent, t.cfg.Now())
+}
+
 // handOverLocked handles a release that passed the lock to another token of this
 // process. If the result has a fencing token, the waiter needs no further request,
 // and its validity counts from when the release was sent.
@@ -70,9 +77,13 @@ func (t *table) pollNextIfUnnotifiedLocked(granted *claim, now clock.Instant) {
 	if granted.Limit == store.Exclusive || a.queued == nil || a.offeredAt > 0 {
 		return
 	}
+	t.pollNextWaiterLocked(granted, now)
+}
 
-	isNext := func(c *claim) bool { return c != granted && c.isWaiter() }
-	if next := find(t.keys[granted.Key].acquiring, isNext); next != nil {
+// pollNextWaiterLocked makes the key's first waiter other than the given one poll now.
+func (t *table) pollNextWaiterLocked(leaving *claim, now clock.Instant) {
+	isNext := func(c *claim) bool { return c != leaving && c.isWaiter() }
+	if next := find(t.keys[leaving.Key].acquiring, isNext); next != nil {
 		next.acquiring.pollBy(now)
 	}
 }

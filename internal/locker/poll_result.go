@@ -37,6 +37,9 @@ func (t *table) finishPoll(c *claim, step pollStep, result store.AcquireResult, 
 		c.acquiring.pollBy(now.Add(c.acquiring.backoff.Next(acquireBackoff)))
 	case !refused:
 		c.setGrant(result.Fence, step.sent)
+	case c.Once && result.State == store.LockMinHold:
+		t.pollNextWaiterLocked(c, now) // its notification may be lost
+		return &HeldError{LockInfo: result.LockInfo, Done: true}
 	case c.Wait == 0:
 		return t.heldErrorLocked(c, result.LockInfo)
 	default:

@@ -27,7 +27,8 @@ var ErrMinHoldNotExclusive = errors.New("min_hold reserves the whole key, so it 
 //   - ErrOwnerMismatch: another worker holds the lock, or the lock has an owner and
 //     the handle is empty.
 //   - ErrMinHoldNotExclusive: the lock is a semaphore or shared.
-//   - *LostError: the grant was lost before the release. Release reports this once.
+//   - *LostError: the grant was lost before the release, or before its minimum hold was
+//     stored. Release reports this once.
 //   - *UnconfirmedError: the store has not confirmed the release. It is retried in
 //     the background, and another Release reports the outcome.
 //
@@ -113,10 +114,15 @@ func (t *table) acceptRelease(key store.Key, h Handle, options ReleaseOptions) (
 		return acceptedRelease{}, t.releaseLostLocked(c, options, now)
 	case c.state == stateHeld && anonymous && c.Owner != "" && !options.Force:
 		return acceptedRelease{}, ErrOwnerMismatch
-	case c.Limit != store.Exclusive && options.MinHold != nil && *options.MinHold > 0:
+	case c.Limit != store.Exclusive && options.reservesKey():
 		return acceptedRelease{}, ErrMinHoldNotExclusive
+	case c.state != stateHeld && options.Keep > 0 && c.MinHold <= 0:
+		return acceptedRelease{}, ErrNotHeld // an earlier release recorded no success
 	}
 
+	if c.state == stateHeld && options.Keep > 0 {
+		options.MinHold = new(now.Sub(c.GrantedAt) + options.Keep)
+	}
 	if options.MinHold != nil {
 		c.MinHold = *options.MinHold
 		t.markDirtyLocked(c)

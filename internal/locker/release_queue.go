@@ -155,12 +155,12 @@ func (t *table) finishRelease(c *claim, attempt releaseAttempt, result store.Rel
 	retryAt := now.Add(result.RetryAfter)
 	switch {
 	case err == nil || store.IsLoss(err):
-		c.confirmRelease(err, now)
+		c.confirmRelease(attempt, err, now)
 		if repeatAfter := max(r.repeatAfter, t.revalidatedAt); attempt.sent <= repeatAfter {
 			retryAt = max(retryAt, repeatAfter+1, now+1)
 		}
 	case now >= c.StoreUntil && !c.outlivesTTL():
-		r.confirmed = true // the store has expired the token
+		c.confirmRelease(attempt, renewer.ErrExpired, now) // the store has expired the token
 	default:
 		r.ambiguous = r.ambiguous || !store.IsCertain(err)
 		retryAt = now.Add(r.backoff.Next(releaseBackoff))
@@ -175,13 +175,14 @@ func (t *table) finishRelease(c *claim, attempt releaseAttempt, result store.Rel
 	}
 }
 
-// confirmRelease records the store's definite response. A missing token means that the
-// lock was lost. There are two exceptions: the validity had already ended, or an
-// earlier release attempt may have removed the token.
-func (c *claim) confirmRelease(err error, now clock.Instant) {
+// confirmRelease records that the store no longer has the token. err is set if the attempt
+// did not remove it, which means that the lock was lost. That is harmless if the validity had
+// already ended or an earlier attempt may have removed the token, unless the client
+// relies on a minimum hold.
+func (c *claim) confirmRelease(attempt releaseAttempt, err error, now clock.Instant) {
 	r := &c.ended.release
-	expected := r.confirmed || r.ambiguous || now >= c.ValidUntil
-	if store.IsLoss(err) && !expected && c.ended.loss == nil {
+	harmless := attempt.minHoldLeft == 0 && (r.ambiguous || now >= c.ValidUntil)
+	if err != nil && !r.confirmed && !harmless && c.ended.loss == nil {
 		c.ended.loss = &LostError{Fence: c.Fence, Cause: causeOf(err), LostAt: time.Now()}
 	}
 	r.confirmed = true

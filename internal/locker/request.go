@@ -21,6 +21,10 @@ type Request struct {
 	Note    string        `json:"note,omitempty"`     // free text, shown to other clients
 	Limit   store.Limit   `json:"limit,omitempty"`    // MinHold requires store.Exclusive
 
+	// Once means that a minimum hold of the key is the record of a successful run. The
+	// acquisition then ends with a HeldError, whatever the wait time.
+	Once bool `json:"-"`
+
 	// Bound ties the lock to the client's connection. If the owner binds it on several
 	// connections, it is released when the last one closes.
 	Bound bool `json:"bound,omitempty"`
@@ -92,4 +96,7 @@ type Terms struct {
 type ReleaseOptions struct {
 	Force   bool           // ignore the owner
 	MinHold *time.Duration // replaces Request.MinHold; a lost lock ignores any value but 0
+	Keep    time.Duration  // if positive, a minimum hold that counts from the release: a done record
 }
+
+func (o ReleaseOptions) reservesKey() bool { return o.Keep > 0 || (o.MinHold != nil && *o.MinHold > 0) }

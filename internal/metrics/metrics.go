@@ -93,7 +93,7 @@ func (m *Metrics) registerAcquireMetrics(factory promauto.Factory) {
 	m.acquires = newCounterVec(factory, "result", acquireResults, prometheus.CounterOpts{
 		Name: "locksidecar_acquires_total",
 		Help: "Acquire requests by result: granted, repeated (the owner already held the lock), held, " +
-			"wait_timeout, key_conflict, refused (for example at a limit or while draining), store_error, " +
+			"done (the run had already succeeded), wait_timeout, key_conflict, refused (for example at a limit or while draining), store_error, " +
 			"unresolved (unknown outcome, undone), caller_gone (the client disconnected).",
 	})
 

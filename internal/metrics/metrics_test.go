@@ -111,7 +111,8 @@ func TestAcquireResults(t *testing.T) {
 	want := []string{`acquires_total{result="repeated"} 1`}
 	m.Acquired(true, nil, 2*time.Second)
 	for result, err := range map[string]error{
-		"granted": nil, "held": &locker.HeldError{}, "wait_timeout": &locker.HeldError{TimedOut: true}, "caller_gone": locker.ErrCallerGone,
+		"granted": nil, "held": &locker.HeldError{}, "done": &locker.HeldError{Done: true},
+		"wait_timeout": &locker.HeldError{TimedOut: true}, "caller_gone": locker.ErrCallerGone,
 		"key_conflict": store.ErrKeyConflict, "refused": locker.ErrTooManyLocks, "store_error": failed,
 		"unresolved": fmt.Errorf("%w: %w", locker.ErrAcquireUnresolved, failed),
 	} {

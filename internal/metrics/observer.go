@@ -14,7 +14,7 @@ var _ locker.Observer = (*Metrics)(nil)
 // acquireResults lists all results of acquireResult.
 var acquireResults = []string{
 	"granted", "wait_timeout", "caller_gone",
-	"repeated", "held", "key_conflict", "refused", "store_error", "unresolved",
+	"repeated", "held", "done", "key_conflict", "refused", "store_error", "unresolved",
 }
 
 // timedResults are the results that measure a wait. Immediate rejections are omitted,
@@ -29,6 +29,8 @@ func acquireResult(repeated bool, err error) string {
 		return "repeated"
 	case err == nil:
 		return "granted"
+	case isHeld && held.Done:
+		return "done"
 	case isHeld && held.TimedOut:
 		return "wait_timeout"
 	case isHeld:
