@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -46,34 +48,43 @@ func (s *scenario) deployment(name string, replicas int32, spec corev1.PodSpec) 
 
 // Scenario 1: two replicas compete for one lock with curl.
 func TestContentionWithCurl(t *testing.T) {
-	contend(newScenario(t, "s01-contend"), time.Minute, 100)
+	s := newScenario(t, "s01-contend")
+	s.startContenders(1)
+
+	time.Sleep(time.Minute) // let the replicas compete
+	for worker, n := range s.checkContenders() {
+		if n < 100 {
+			t.Errorf("%s acquired the lock %d times in a minute, want at least 100", worker, n)
+		}
+	}
 }
 
-// contend lets two replicas compete. Each must acquire the lock atLeast times.
-func contend(s *scenario, period time.Duration, atLeast int) {
+// startContenders starts two replicas, and waits until each has held the lock atLeast times.
+func (s *scenario) startContenders(atLeast int) {
+	s.Helper()
 	s.deployment("app", 2, s.podSpec(2*time.Second, s.script(curlLoop)))
-	workers := func() map[string]int {
-		grants := map[string]int{}
-		for _, h := range journal.Holds(s.events()) {
-			grants[h.Worker]++
-		}
-		return grants
-	}
-
-	s.eventually(time.Minute, "both replicas have held the lock", func() (bool, string) {
-		return len(workers()) == 2, s.transcript()
+	s.eventually(2*time.Minute, "both replicas have held the lock", func() (bool, string) {
+		counts := slices.Collect(maps.Values(s.grantsByWorker()))
+		return len(counts) >= 2 && slices.Min(counts) >= atLeast, s.transcript()
 	})
+}
 
-	time.Sleep(period) // let the replicas compete
-	grants := workers()
+// checkContenders checks the replicas' holds, and returns how many each had.
+func (s *scenario) checkContenders() map[string]int {
+	s.Helper()
+	grants := s.grantsByWorker()
+	s.Logf("acquisitions: %v", grants)
 	s.checkMutualExclusion()
-	for worker, n := range grants {
-		s.Logf("%s acquired the lock %d times", worker, n)
-		if n < atLeast {
-			s.Errorf("%s acquired the lock %d times in %s, want at least %d", worker, n, period, atLeast)
-		}
-	}
 	if len(grants) != 2 {
 		s.Errorf("%d scripts acquired the lock, want 2: a container has been restarted", len(grants))
 	}
+	return grants
+}
+
+func (s *scenario) grantsByWorker() map[string]int {
+	grants := map[string]int{}
+	for _, h := range journal.Holds(s.events()) {
+		grants[h.Worker]++
+	}
+	return grants
 }

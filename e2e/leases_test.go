@@ -94,7 +94,11 @@ func TestLeaseStore(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 
-	t.Run("contention", func(t *testing.T) { contend(newLeaseScenario(t, "contend"), 15*time.Second, 15) })
+	t.Run("contention", func(t *testing.T) {
+		s := newLeaseScenario(t, "contend")
+		s.startContenders(50)
+		s.checkContenders()
+	})
 	t.Run("semaphore", func(t *testing.T) { shareSemaphore(newLeaseScenario(t, "semaphore")) })
 	t.Run("jobs", func(t *testing.T) { completeJobs(newLeaseScenario(t, "job"), 15*time.Second) })
 

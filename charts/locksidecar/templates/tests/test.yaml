@@ -5,6 +5,7 @@ helm template thus has no test pods, which kubectl apply would run and could not
 {{- if and (include "locksidecar.enabled" .) (.Capabilities.APIVersions.Has "v1/Pod") }}
 {{- $s := get (include "locksidecar.stores" . | fromYaml) "default" }}
 {{- $_ := set $s.locks.state "enabled" false }}
+{{- $leases := eq $s.store.type "kubernetes" }}
 {{- $key := printf "helm-test/%s/%s" .Release.Namespace .Release.Name }}
 {{- /* Rename the volumes so that they do not collide with those of the injected sidecar. */}}
 {{- $container := include "locksidecar._container" $s | replace "- {name: locksidecar-" "- {name: test-" | fromYamlArray | first }}
@@ -17,7 +18,7 @@ helm template thus has no test pods, which kubectl apply would run and could not
 # the store is the problem. The second pod uses an injected sidecar. It defines its own
 # if there is a namespace selector, which may exclude the release's namespace.
 {{- range $weight, $exec := list (list "exec" "--direct") (list "exec") }}
-{{- if or (eq $weight 0) $.Values.injector.enabled }}
+{{- if or (eq $weight 0) $.Values.injector.enabled $leases }}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -31,11 +32,11 @@ metadata:
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
-  {{- if eq $s.store.type "kubernetes" }}
+  {{- if $leases }}
   serviceAccountName: {{ include "locksidecar.fullname" $ }}-test
   {{- end }}
   imagePullSecrets: {{ toJson $.Values.imagePullSecrets }}
-  {{- if and (eq $weight 1) $.Values.injector.namespaceSelector }}
+  {{- if and (eq $weight 1) (or $.Values.injector.namespaceSelector (not $.Values.injector.enabled)) }}
   initContainers:
     {{- list $container | toYaml | nindent 4 }}
   {{- end }}
@@ -44,6 +45,13 @@ spec:
       args: {{ concat $exec (list "--wait" "90s" $key "--" "/locksidecar" "exec" "--direct" "-n" "-E" "0" $key "--" "/locksidecar" "acquired-twice") | toJson }}
       env: {{ concat (include "locksidecar._appEnv" $s | fromYamlArray) $container.env | toJson }}
       {{- pick $container "image" "imagePullPolicy" "resources" "securityContext" "volumeMounts" | toYaml | nindent 6 }}
+    {{- if and (eq $weight 1) $leases }}
+    # An uncontended lock needs only some of the permissions. The sidecar checks all of them.
+    - name: permissions
+      args: [wait, --store, --max=10s]
+      env: {{ include "locksidecar._appEnv" $s | fromYamlArray | toJson }}
+      {{- pick $container "image" "imagePullPolicy" "resources" "securityContext" | toYaml | nindent 6 }}
+    {{- end }}
   volumes:
     {{- $volumes | nindent 4 }}
 ---
