@@ -216,7 +216,7 @@ func TestBreakErrors(t *testing.T) {
 		t.Error("stderr contains the holder's token, want it hidden")
 	}
 
-	commander{t, []string{"REDIS_MODE=memory"}, nil}.want(69, "break k --yes", "memory")
+	startPod(t, "REDIS_MODE=memory").cli("REDIS_MODE=memory").want(69, "break k --yes", "memory")
 }
 
 func TestInstall(t *testing.T) {

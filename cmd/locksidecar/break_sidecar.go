@@ -1,0 +1,55 @@
+package main
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// breakThroughSidecar asks the sidecar to end the key's minimum hold. handled is false if
+// the sidecar reports none, or cannot be reached.
+func breakThroughSidecar(cmd *cobra.Command, key store.Key) (handled bool, _ error) {
+	sidecar, err := newClient(cmd)
+	if err != nil {
+		return true, err
+	}
+
+	request := func(method, path string) error {
+		ctx, cancel := sidecar.WithTimeout(cmd.Context(), client.ResponseTimeout)
+		defer cancel()
+		_, _, err := sidecar.Do(ctx, method, path+string(key), nil, nil)
+		return err
+	}
+
+	stored, ok := errors.AsType[*client.RefusedError](request(http.MethodGet, "/locks/"))
+	if !ok || stored.State != store.LockMinHold {
+		return false, nil
+	}
+
+	b := breaker{key: key}
+	if !boolFlag(cmd, "yes") {
+		if err := b.confirm(cmd, []store.Grant{minHoldGrant(stored)}); err != nil {
+			return true, err
+		}
+	}
+	if err := request(http.MethodDelete, "/done/"); err != nil {
+		return true, err
+	}
+	return true, b.print(cmd, store.LockInfo{State: store.LockFree})
+}
+
+// minHoldGrant converts the sidecar's description of a minimum hold.
+func minHoldGrant(stored *client.RefusedError) store.Grant {
+	grant := store.Grant{State: store.LockMinHold}
+	if holder := stored.Holder; holder != nil {
+		grant.Holder = &store.Holder{Pod: holder.Pod, Note: holder.Note}
+		if holder.Since != nil {
+			grant.Holder.Since = holder.Since.Time
+		}
+	}
+	return grant
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/locksidecar/locksidecar/internal/api"
+	"github.com/locksidecar/locksidecar/internal/cli"
+	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// latestRunScanTime bounds the scan of the store for a key's done records.
+const latestRunScanTime = 3 * time.Second
+
+func addIDFlag(cmd *cobra.Command) {
+	cmd.Flags().String("id", "", "Act on the run with this `ID`, whose key is KEY@ID")
+}
+
+// keyWithID returns the key of the run that --id names, or else the given key.
+func keyWithID(cmd *cobra.Command, key string) (string, error) {
+	if !cmd.Flags().Changed("id") {
+		return key, nil
+	}
+
+	run, err := store.RunKey(store.Key(key), cmd.Flag("id").Value.String())
+	if err != nil {
+		return "", exitErrorf(exitUsage, "invalid --id: %w", err)
+	}
+	return string(run), nil
+}
+
+// latestRunTable describes the key's latest successful run. It is empty if none was found.
+func latestRunTable(ctx context.Context, sidecar *client.Client, key store.Key) cli.Table {
+	latest, complete := findLatestRun(ctx, sidecar, key)
+	if latest == nil {
+		return nil
+	}
+
+	_, id, _ := latest.Key.SplitRun()
+	label := "latest run"
+	if !complete {
+		label = "latest run found" // the scan did not finish
+	}
+
+	t := cli.Table{{label, cli.Printable(id)}}
+	t.Add("run by", cli.Printable(latest.Holder.Pod))
+	t.Add("run began", latest.Holder.Since.Format(time.RFC3339))
+	t.Add("run note", cli.Printable(latest.Holder.Note))
+	return t
+}
+
+// findLatestRun returns the key's done record whose run began last, or nil.
+func findLatestRun(ctx context.Context, sidecar *client.Client, key store.Key) (latest *api.StoredLock, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, latestRunScanTime)
+	defer cancel()
+
+	complete = true
+	for cursor := api.FirstCursor; cursor != ""; {
+		var page api.LockPage
+		params := url.Values{"all": {"true"}, "cursor": {cursor}, "prefix": {key.RunPrefix()}}
+		if _, _, err := sidecar.Do(ctx, http.MethodGet, "/locks", params, &page); err != nil {
+			return latest, false
+		}
+
+		for _, lock := range page.Locks {
+			if isRunOf(key, lock) && (latest == nil || lock.Holder.Since.After(latest.Holder.Since.Time)) {
+				latest = &lock
+			}
+		}
+		complete = complete && page.Complete
+		cursor = page.NextCursor
+	}
+	return latest, complete
+}
+
+// isRunOf reports whether lock is a done record of the key, with a known start.
+func isRunOf(key store.Key, lock api.StoredLock) bool {
+	job, _, _ := lock.Key.SplitRun()
+	return lock.Done && job == key && lock.LockInfo != nil && lock.Holder != nil && lock.Holder.Since != nil
+}
