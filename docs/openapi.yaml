@@ -44,7 +44,7 @@ info:
     HEAD works like GET, without the body. An unknown path returns 404 `not_found`, and an unsupported method returns
     405 `method_not_allowed`.
 
-    Malformed HTTP (400), headers above 20 KiB (431) and too many connections (429) are rejected in plain text, before
+    Malformed HTTP (400) and headers above 20 KiB (431) are rejected in plain text, before
     the request has any effect.
 
     ## Timeouts
@@ -96,6 +96,10 @@ paths:
           description: >-
             With `all=true`, return one page. Use `start`, then each `next_cursor`. A page can be empty, and a lock can
             appear on several pages.
+          schema: {type: string}
+        - name: prefix
+          in: query
+          description: With `all=true`, list only the keys that start with this text.
           schema: {type: string}
       responses:
         '200':
@@ -277,6 +281,7 @@ paths:
         the client with a lock to release.
       tags: [locks]
       parameters:
+        - $ref: '#/components/parameters/ID'
         - $ref: '#/components/parameters/TTL'
         - $ref: '#/components/parameters/Wait'
         - $ref: '#/components/parameters/Owner'
@@ -375,6 +380,7 @@ paths:
                       code:
                         enum:
                           - invalid_key
+                          - invalid_id
                           - invalid_ttl
                           - invalid_wait
                           - invalid_owner
@@ -406,7 +412,9 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '409':
-          description: Another client holds the lock, or the request conflicts with an earlier one by the same owner
+          description: >-
+            Another client holds the lock, the run with this `id` has succeeded, or the request conflicts with an
+            earlier one by the same owner
           headers:
             Cache-Control: {$ref: '#/components/headers/NoStore'}
             X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
@@ -418,7 +426,7 @@ paths:
                       - $ref: '#/components/schemas/HeldProblem'
                       - properties:
                           status: {const: 409}
-                          code: {enum: [held, queued, wait_timeout]}
+                          code: {enum: [done, held, queued, wait_timeout]}
                   - allOf:
                       - $ref: '#/components/schemas/Problem'
                       - properties:
@@ -597,6 +605,7 @@ paths:
         does not release the lock.
       tags: [locks]
       parameters:
+        - $ref: '#/components/parameters/ID'
         - $ref: '#/components/parameters/FencingTokenParam'
         - $ref: '#/components/parameters/Owner'
         - $ref: '#/components/parameters/Queue'
@@ -639,6 +648,7 @@ paths:
                       code:
                         enum:
                           - invalid_key
+                          - invalid_id
                           - invalid_fencing_token
                           - invalid_owner
                           - invalid_parameter
@@ -691,6 +701,7 @@ paths:
         If a request for a shorter `ttl` gets no response, assume the shorter validity.
       tags: [locks]
       parameters:
+        - $ref: '#/components/parameters/ID'
         - $ref: '#/components/parameters/TTL'
         - $ref: '#/components/parameters/MaxHold'
         - $ref: '#/components/parameters/Note'
@@ -743,6 +754,7 @@ paths:
                       code:
                         enum:
                           - invalid_key
+                          - invalid_id
                           - invalid_ttl
                           - invalid_max_hold
                           - invalid_note
@@ -808,11 +820,15 @@ paths:
       summary: Release a lock
       description: >-
         If the lock has an owner, the request needs `owner`, `fencing_token` or `force=true`. Returns 410 if the lock
-        was lost before the release; the work may then have overlapped with another holder's.
+        was lost before the release, or before a done record or minimum hold was stored; another client may then
+        have acquired it.
       tags: [locks]
       parameters:
+        - $ref: '#/components/parameters/ID'
         - $ref: '#/components/parameters/FencingTokenParam'
         - $ref: '#/components/parameters/Owner'
+        - $ref: '#/components/parameters/Done'
+        - $ref: '#/components/parameters/Keep'
         - $ref: '#/components/parameters/ReleaseMinHold'
         - $ref: '#/components/parameters/Force'
       requestBody:
@@ -848,8 +864,11 @@ paths:
                       code:
                         enum:
                           - invalid_key
+                          - invalid_id
                           - invalid_fencing_token
                           - invalid_owner
+                          - invalid_done
+                          - invalid_keep
                           - invalid_min_hold
                           - invalid_force
                           - invalid_parameter
@@ -902,6 +921,115 @@ paths:
                      title: 'the store has not confirmed the release yet', status: 503,
                      detail: 'the sidecar has stopped renewing the lock and keeps retrying the release',
                      code: release_unconfirmed, free_within_ms: 31000}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+  /done/{key}:
+    parameters:
+      - $ref: '#/components/parameters/Key'
+    delete:
+      operationId: deleteDone
+      summary: Delete a done record
+      description: >-
+        Deletes the record of a successful run, or ends any other minimum hold of a released key, whichever sidecar
+        stored it. It never affects a held lock.
+      tags: [locks]
+      parameters:
+        - $ref: '#/components/parameters/ID'
+      responses:
+        '204':
+          description: The record was deleted, so the run can be repeated
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+        '400':
+          description: The request is invalid; see `detail` and `parameter`
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 400}
+                      code: {enum: [invalid_key, invalid_id, invalid_parameter, invalid_body]}
+              examples:
+                invalid_id:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#invalid_id',
+                     title: 'invalid id', status: 400, code: invalid_id}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404':
+          description: The key has no done record
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 404}
+                      code: {enum: [not_done]}
+              examples:
+                not_done:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#not_done',
+                     title: 'the key has no done record', status: 404, code: not_done}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '414': {$ref: '#/components/responses/KeyTooLong'}
+        '415': {$ref: '#/components/responses/MediaType'}
+        '422':
+          description: The store has a value at this key that is not a lock
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 422}
+                      code: {enum: [key_conflict]}
+              examples:
+                key_conflict:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#key_conflict',
+                     title: 'the store has a value at this key that is not a lock', status: 422, code: key_conflict}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+        '500': {$ref: '#/components/responses/Fault'}
+        '503':
+          description: The store did not confirm the deletion, or the API token file is unreadable
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+            Retry-After: {$ref: '#/components/headers/RetryAfter'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 503}
+                      code: {enum: [store_unavailable, store_busy, store_auth_failed, store_write_refused, no_quorum, token_unavailable]}
+              examples:
+                store_unavailable:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#store_unavailable',
+                     title: 'the store is unavailable', status: 503, code: store_unavailable}
             text/plain:
               schema: {$ref: '#/components/schemas/ShellLines'}
               examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
@@ -1444,6 +1572,23 @@ components:
         Keeps the key unavailable for this long after the grant, even if the lock is released earlier or the pod dies.
         At most 24h, or LOCKSIDECAR_MAX_TTL if that is longer.
       schema: {$ref: '#/components/schemas/Duration'}
+    ID:
+      name: id
+      in: query
+      description: >-
+        The ID of a run or message. The request applies to the key `KEY@ID`, with `%` and `@` in the ID
+        percent-encoded. An acquisition ends with the code `done` if that run has succeeded.
+      schema: {type: string, minLength: 1}
+    Done:
+      name: done
+      in: query
+      description: Records that the run has succeeded. Cannot be combined with `min_hold`.
+      schema: {type: boolean, default: false}
+    Keep:
+      name: keep
+      in: query
+      description: How long the done record is kept, counted from the release. From 1s to 366d; the default is 24h.
+      schema: {$ref: '#/components/schemas/Duration'}
     ReleaseMinHold:
       name: min_hold
       in: query
@@ -1978,6 +2123,7 @@ components:
       type: object
       additionalProperties: false
       properties:
+        id: {type: [string, number, 'null']}
         ttl: {$ref: '#/components/schemas/GivenDuration'}
         wait: {anyOf: [{$ref: '#/components/schemas/GivenDuration'}, {type: string, const: forever}]}
         owner: {oneOf: [{$ref: '#/components/schemas/OwnerName'}, {type: 'null'}]}
@@ -1999,6 +2145,7 @@ components:
       type: object
       additionalProperties: false
       properties:
+        id: {type: [string, number, 'null']}
         ttl: {$ref: '#/components/schemas/GivenDuration'}
         max_hold: {$ref: '#/components/schemas/GivenDuration'}
         note: {oneOf: [{$ref: '#/components/schemas/Note'}, {type: 'null'}]}
@@ -2012,6 +2159,9 @@ components:
         owner: {oneOf: [{$ref: '#/components/schemas/OwnerName'}, {type: 'null'}]}
         min_hold: {$ref: '#/components/schemas/GivenDuration'}
         force: {$ref: '#/components/schemas/GivenFlag'}
+        id: {type: [string, number, 'null']}
+        done: {$ref: '#/components/schemas/GivenFlag'}
+        keep: {$ref: '#/components/schemas/GivenDuration'}
     ReleaseMany:
       type: object
       additionalProperties: false
@@ -2093,7 +2243,9 @@ components:
           items:
             allOf: [{$ref: '#/components/schemas/OccupancyMembers'}]
             required: [key]
-            properties: {key: {$ref: '#/components/schemas/Key'}}
+            properties:
+              key: {$ref: '#/components/schemas/Key'}
+              done: {description: The record of a successful run. Absent otherwise, const: true}
             unevaluatedProperties: false
         complete: {description: False if locks were skipped because of an error or a limit, type: boolean}
         next_cursor: {description: The cursor of the next page. Absent on the last page, type: string}
@@ -2302,6 +2454,7 @@ components:
     Code:
       description: A stable identifier for programs. docs/problems.md explains each code
       enum:
+        - done
         - wait_timeout
         - queued
         - held
@@ -2310,6 +2463,7 @@ components:
         - owner_mismatch
         - ambiguous_grant
         - not_held
+        - not_done
         - lost
         - key_conflict
         - too_many_locks
@@ -2342,6 +2496,9 @@ components:
         - invalid_renew
         - invalid_max_hold
         - invalid_min_hold
+        - invalid_id
+        - invalid_done
+        - invalid_keep
         - invalid_note
         - invalid_fencing_token
         - invalid_force

@@ -98,8 +98,8 @@ func TestInvalidParameters(t *testing.T) {
 		{"GET /?limit=10001", "", "invalid_parameter", "from 0 to 10000"},
 		{"GET /?search=%00", "", "invalid_parameter", "control"},
 
-		{"POST /locks/k?ttl_ms=30000", "", "invalid_parameter", "accepts ttl, wait, owner"},
-		{"GET /locks/k?ttl=30s", "", "invalid_parameter", "accepts fencing_token, owner"},
+		{"POST /locks/k?ttl_ms=30000", "", "invalid_parameter", "accepts id, ttl, wait, owner"},
+		{"GET /locks/k?ttl=30s", "", "invalid_parameter", "accepts id, fencing_token, owner"},
 		{"POST /quit now=1", "", "invalid_parameter", "no parameters"},
 		{"POST /locks/k?ttl=30s&ttl=30s", "", "invalid_parameter", "more than once"},
 		{"POST /locks/k?ttl=30s ttl=30s", "", "invalid_parameter", "more than once"},

@@ -50,6 +50,7 @@ func TestResponsesMatchDocument(t *testing.T) {
 	redis := redistest.Start(t, "lua-time-limit 100")
 
 	run("locks", checkLocks)
+	run("runs", checkRuns)
 	run("holders", checkHolders)
 	run("streams", checkStreams)
 	run("invalid requests", checkInvalidRequests)

@@ -57,6 +57,27 @@ func checkLocks(c *checker) {
 		200 DELETE /locks?all=true`)
 }
 
+func checkRuns(c *checker) {
+	c.run(`
+		201 POST /locks/mail {"id":42}
+		200 GET /locks/mail?id=42
+		200 PATCH /locks/mail id=42
+		404 not_done DELETE /done/mail?id=42
+		204 DELETE /locks/mail {"id":"42","done":true,"keep":"1h"}
+		409 done POST /locks/mail?id=42&wait=20s
+		200 GET /locks?all=true&prefix=mail@
+		204 DELETE /done/mail?id=42
+		400 invalid_id POST /locks/mail?id=
+		400 invalid_id GET /locks/mail?id=
+		400 invalid_id PATCH /locks/mail?id=
+		400 invalid_id DELETE /locks/mail?id=
+		400 invalid_id DELETE /done/mail?id=
+		400 invalid_done DELETE /locks/mail?done=maybe
+		400 invalid_keep DELETE /locks/mail?keep=1h
+		400 invalid_key DELETE /done/%20
+		414 invalid_key DELETE /done/` + strings.Repeat("k", 513))
+}
+
 func checkHolders(c *checker) {
 	c.run(`
 		200 GET /holders/k
@@ -293,18 +314,23 @@ func checkStoreFailures(c *checker, server *redistest.Server) {
 	c.run(`
 		409 held POST /locks/broken
 		422 key_conflict POST /locks/forever
+		422 key_conflict DELETE /done/forever
+		201 POST /locks/mail?id=1
+		204 DELETE /locks/mail?id=1&done=true
 		201 POST /locks/held?ttl=1m
 		201 POST /locks/released?ttl=1m`)
 
 	server.Do("CONFIG", "SET", "min-replicas-to-write", "1")
 	c.run(`
 		503 store_write_refused POST /locks/k
+		503 store_write_refused DELETE /done/mail?id=1
 		503 store_write_refused PATCH /locks/held`)
 	server.Do("CONFIG", "SET", "min-replicas-to-write", "0")
 
 	server.Do("ACL", "SETUSER", "default", "-evalsha", "-eval", "-scan")
 	c.run(`
 		503 store_auth_failed POST /locks/k
+		503 store_auth_failed DELETE /done/mail?id=1
 		503 store_auth_failed PATCH /locks/held
 		503 store_auth_failed GET /locks?all=true`)
 	server.Do("ACL", "SETUSER", "default", "+evalsha", "+eval", "+scan")
@@ -320,6 +346,7 @@ func checkStoreFailures(c *checker, server *redistest.Server) {
 	})
 	c.run(`
 		503 store_busy POST /locks/k
+		503 store_busy DELETE /done/mail?id=1
 		503 store_busy PATCH /locks/held
 		503 store_busy GET /locks?all=true
 		503 release_unconfirmed DELETE /locks/released
@@ -338,6 +365,7 @@ func checkStoreFailures(c *checker, server *redistest.Server) {
 	server.Kill()
 	c.run(`
 		503 store_unavailable POST /locks/k
+		503 store_unavailable DELETE /done/mail?id=1
 		503 store_unavailable PATCH /locks/held
 		503 store_unavailable GET /locks?all=true`)
 }
