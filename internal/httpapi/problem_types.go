@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -89,6 +90,7 @@ var problemTypes = []problemType{
 		status:  http.StatusNotImplemented,
 		title:   "the operation is not supported",
 		detail:  "Redlock cannot enforce a limit, because each holder may have a different majority; use another store, or a shared or exclusive lock",
+		docs:    "Another store returns this code if `limit` exceeds its maximum number of holders, which `detail` then names.",
 		matches: is(store.ErrLimitUnsupported),
 	},
 	{
@@ -223,7 +225,8 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store is busy",
 		detail:  "it is overloaded or running a slow script, or all connections to it are in use; retry later",
-		matches: hasReason(store.ReasonBusy),
+		docs:    "If the request exceeds one of the store's limits, such as its rate or number of waiters, `detail` names it.",
+		matches: hasReason(store.ReasonBusy, store.ReasonLimit),
 	},
 	{
 		code:    "store_write_refused",
@@ -464,10 +467,10 @@ func hasType[T error](err error) bool {
 	return ok
 }
 
-func hasReason(reason store.Reason) func(error) bool {
+func hasReason(reasons ...store.Reason) func(error) bool {
 	return func(err error) bool {
 		failure, ok := errors.AsType[*store.Error](err)
-		return ok && failure.Reason == reason
+		return ok && slices.Contains(reasons, failure.Reason)
 	}
 }
 
