@@ -64,8 +64,10 @@ func registerGauges(factory promauto.Factory, cfg Config) {
 
 	for check := range cfg.Warnings() {
 		factory.NewGaugeFunc(prometheus.GaugeOpts{
-			Name:        "locksidecar_warnings",
-			Help:        "1 if the check found a problem with the store's configuration or clock, otherwise 0. /readyz has the details.",
+			Name: "locksidecar_warnings",
+			Help: "1 if the check found a problem with the store's configuration or clock, otherwise 0. /readyz has the details. " +
+				"The checks: eviction, persistence, replicas, min_replicas, version, role, permissions, same_server, restart_guard, clock_step, " +
+				"notifications (they do not arrive, so waiters poll).",
 			ConstLabels: prometheus.Labels{"check": check},
 		}, func() float64 { return oneIf(cfg.Warnings()[check]) })
 	}
