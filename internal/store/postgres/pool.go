@@ -60,23 +60,20 @@ func noteUnconfirmedCommit(conn *pgconn.PgConn, notice *pgconn.Notice) {
 	}
 }
 
-// write runs a request that may change data, once.
-func (p *pool) write(ctx context.Context, request func(*pgx.Conn) error) error {
-	if failure := p.run(ctx, request); failure != nil {
-		return failure
-	}
-	return nil
+// read runs a request that changes no data.
+func (p *pool) read(ctx context.Context, request func(*pgx.Conn) error) error {
+	return retryRead(func() *store.Error { return p.run(ctx, request) })
 }
 
-// read runs a request that changes no data. It tries again if the connection was broken, as
-// an idle one is after a restart, or if the role's default isolation level caused a conflict.
-func (p *pool) read(ctx context.Context, request func(*pgx.Conn) error) error {
-	failure := p.run(ctx, request)
+// retryRead tries again if the connection was broken, as an idle one is after a restart, or if
+// the role's default isolation level caused a conflict.
+func retryRead(try func() *store.Error) error {
+	failure := try()
 	if failure != nil && failure.Reason == store.ReasonBroken {
-		failure = p.run(ctx, request)
+		failure = try()
 	}
 	for failure != nil && hasCode(failure, codeSerialization) {
-		failure = p.run(ctx, request)
+		failure = try()
 	}
 	if failure != nil {
 		return &store.Error{Reason: failure.Reason, Certain: true, Err: failure.Err}

@@ -43,17 +43,17 @@ func scanFromPrimary(result pgx.Row, values ...any) error {
 
 // Load implements [record.Backend].
 func (b *backend) Load(ctx context.Context, key store.Key) (record.Snapshot, error) {
-	r := row{key: string(key)}
-	var now int64
-	err := b.pool.read(ctx, func(conn *pgx.Conn) error {
-		return scanFromPrimary(conn.QueryRow(ctx, b.statements.load, b.prefix, r.key), &now, &r.version, &r.data)
+	var read *call
+	err := retryRead(func() *store.Error {
+		read = &call{key: string(key)}
+		return b.batcher.do(ctx, read)
 	})
 	if err != nil {
 		return record.Snapshot{}, err
 	}
 
-	snapshot, err := r.decode()
-	snapshot.Clock = reading(now)
+	snapshot, err := row{read.key, read.version, read.data}.decode()
+	snapshot.Clock = reading(read.now)
 	return snapshot, err
 }
 

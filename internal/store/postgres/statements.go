@@ -13,7 +13,7 @@ const (
 
 // statements has the SQL of the requests. The schema's name is its only variable part.
 type statements struct {
-	load, swap, list, listUnused, ping, probe string
+	load, swap, swapAll, list, listUnused, ping, probe string
 }
 
 func newStatements(s schema) statements {
@@ -23,6 +23,18 @@ func newStatements(s schema) statements {
 
 		swap: s.expand(`SELECT ` + clockSQL + `, coalesce(new_version, 0), guarded_tokens
 			FROM {{schema}}.lock_swap($1, $2, $3, $4, $5, $6, $7, $8, $9)`),
+
+		// A row that another transaction has locked must not delay the other writes. It gets
+		// the version -1, which is a conflict.
+		swapAll: s.expand(`SELECT ` + clockSQL + `, coalesce(new_version, 0), guarded_tokens
+			FROM unnest($2::text[], $3::bigint[], $4::text[], $5::timestamptz[], $6::text[], $7::text[], $8::text[], $9::text[])
+				WITH ORDINALITY AS w (key, version, record, keep_until, current_tokens, expiries, ended_tokens, channels, n),
+			{{schema}}.lock_swap($1, w.key,
+				CASE WHEN w.version = 0 THEN 0 ELSE coalesce((
+					SELECT r.version FROM {{schema}}.lock_records AS r
+					WHERE r.prefix = $1 AND r.key = w.key AND r.version = w.version FOR UPDATE SKIP LOCKED), -1) END,
+				w.record, w.keep_until, w.current_tokens::bigint[], w.expiries::timestamptz[], w.ended_tokens::bigint[], w.channels::text[])
+			ORDER BY w.n`),
 
 		list: s.expand(`SELECT ` + readOnlySQL + `, key, version, record FROM {{schema}}.lock_records
 			WHERE prefix = $1 AND key > $2 ORDER BY key LIMIT $3`),

@@ -3,8 +3,8 @@
 // A key is one row of lock_records, and each of its grants is one row of lock_grants, which
 // an application's transaction locks through the guard function. See schema.sql.
 //
-// Every request is one statement without session state, so it works through a transaction
-// pooler, and a paused sidecar holds no row lock. Only LISTEN needs a session.
+// Every request is one transaction in one round trip, without session state, so it works through
+// a transaction pooler, and a paused sidecar holds no row lock. Only LISTEN needs a session.
 package postgres
 
 import (
@@ -43,6 +43,7 @@ type backend struct {
 	prefix     string
 	statements statements
 	pool       *pool
+	batcher    *batcher
 	listener   *listener
 
 	revalidate  func(reason string)
@@ -75,6 +76,7 @@ func newBackend(c Config) (*backend, error) {
 	if b.pool, err = newPool(requests, b.setUpConnection); err != nil {
 		return nil, err
 	}
+	b.batcher = newBatcher(b.pool, b.send)
 	b.listener = newListener(notifications, b.pool, cmp.Or(c.Log, slog.New(slog.DiscardHandler)))
 	return b, nil
 }

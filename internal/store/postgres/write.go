@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/record"
 )
@@ -67,27 +65,23 @@ func (b *backend) Delete(ctx context.Context, old record.Snapshot) error {
 }
 
 func (b *backend) apply(ctx context.Context, c change) (version int64, clock record.Reading, err error) {
-	var now int64
-	var guarded []int64
-	err = b.pool.write(ctx, func(conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, b.statements.swap, b.prefix, string(c.old.Key), c.old.Version, c.data, c.keepUntil,
-			c.currentTokens, c.expiries, c.endedTokens, c.channels).Scan(&now, &version, &guarded)
-	})
+	write := &call{key: string(c.old.Key), change: &c}
+	failure := b.batcher.do(ctx, write)
 
 	switch {
-	case hasCode(err, codeSerialization): // the role's default isolation level is above READ COMMITTED
+	case failure != nil && hasCode(failure, codeSerialization): // the role's default isolation level is above READ COMMITTED
 		return 0, clock, record.ErrConflict
-	case err != nil:
+	case failure != nil:
 		b.writable.Store(false)
-		return 0, clock, err
-	case len(guarded) > 0:
-		return 0, clock, c.guardedError(guarded)
-	case version == 0:
+		return 0, clock, failure
+	case len(write.guarded) > 0:
+		return 0, clock, c.guardedError(write.guarded)
+	case write.version == 0:
 		return 0, clock, record.ErrConflict
 	}
 
 	b.writable.Store(true)
-	return version, reading(now), nil
+	return write.version, reading(write.now), nil
 }
 
 // guardedError describes the refusal of a change. lock_swap protects every stored grant, even

@@ -1,0 +1,179 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+const (
+	// maxBatchSize bounds how long one transaction keeps its rows locked.
+	maxBatchSize = 256
+
+	// minBatchTimeout keeps a request with a short timeout from closing a healthy connection,
+	// which takes about eight round trips to replace.
+	minBatchTimeout = time.Second
+)
+
+// call reads or changes one record.
+type call struct {
+	key    string
+	change *change // nil for a read
+
+	// The response. It must not be used after a failure.
+	now     int64
+	version int64 // 0 if there is no record, or if the change was refused
+	data    []byte
+	guarded []int64
+	wasRead bool // a read has succeeded, whatever happens to the writes of its batch
+
+	ctx  context.Context
+	done chan *store.Error
+}
+
+// batcher sends all calls that wait for a connection in one round trip. Otherwise the network's
+// latency would limit how many locks a sidecar can renew. No call waits for a batch to fill.
+type batcher struct {
+	pool       *pool
+	send       func(context.Context, *pgx.Conn, []*call) error
+	maxWorkers int
+	minTimeout time.Duration
+
+	mu      sync.Mutex
+	queue   []*call
+	workers int
+	sending int // the workers that have a batch
+}
+
+func newBatcher(p *pool, send func(context.Context, *pgx.Conn, []*call) error) *batcher {
+	return &batcher{pool: p, send: send, maxWorkers: int(p.conns.Stat().MaxConns()), minTimeout: minBatchTimeout}
+}
+
+// do runs a call once.
+func (b *batcher) do(ctx context.Context, c *call) *store.Error {
+	c.ctx = ctx
+	c.done = make(chan *store.Error, 1)
+	b.enqueue(c)
+
+	select {
+	case failure := <-c.done:
+		return failure
+	case <-ctx.Done():
+		return &store.Error{Reason: store.ReasonTimeout, Certain: b.withdraw(c), Err: ctx.Err()}
+	}
+}
+
+func (b *batcher) enqueue(c *call) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.queue = append(b.queue, c)
+	if b.workers < b.maxWorkers {
+		b.workers++
+		go b.work()
+	}
+}
+
+// withdraw reports whether the call was still in the queue.
+func (b *batcher) withdraw(c *call) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	i := slices.Index(b.queue, c)
+	if i >= 0 {
+		b.queue = slices.Delete(b.queue, i, i+1)
+	}
+	return i >= 0
+}
+
+// work sends batches until the queue is empty. It takes a batch only when it has a connection,
+// so that no call waits for a new connection while another is free.
+func (b *batcher) work() {
+	for more := true; more; {
+		var calls []*call
+		connected := false
+		failure := b.pool.run(context.Background(), func(conn *pgx.Conn) error {
+			connected = true
+			if calls = b.take(); len(calls) == 0 {
+				return nil
+			}
+			ctx, cancel := context.WithDeadline(context.Background(), b.deadline(calls))
+			defer cancel()
+			return b.send(ctx, conn, calls)
+		})
+
+		if connected {
+			more = b.endBatch()
+		} else {
+			calls = b.giveUp()
+			more = false
+		}
+		answer(calls, failure)
+	}
+}
+
+func (b *batcher) take() []*call {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.sending++
+	calls := slices.Clone(b.queue[:min(len(b.queue), maxBatchSize)])
+	b.queue = slices.Delete(b.queue, 0, len(calls))
+	return calls
+}
+
+// endBatch reports whether the worker must continue.
+func (b *batcher) endBatch() (more bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.sending--
+	if len(b.queue) == 0 {
+		b.workers--
+	}
+	return len(b.queue) > 0
+}
+
+// giveUp ends a worker that got no connection. It returns the calls that no other worker is
+// known to be able to send.
+func (b *batcher) giveUp() (calls []*call) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.workers--
+	if b.sending == 0 {
+		calls = b.queue
+		b.queue = nil
+	}
+	return calls
+}
+
+// deadline returns that of the most patient call.
+func (b *batcher) deadline(calls []*call) time.Time {
+	last := time.Now().Add(b.minTimeout)
+	for _, c := range calls {
+		deadline, ok := c.ctx.Deadline()
+		if !ok {
+			deadline = time.Now().Add(store.MaxRequestTimeout)
+		}
+		if deadline.After(last) {
+			last = deadline
+		}
+	}
+	return last
+}
+
+func answer(calls []*call, failure *store.Error) {
+	for _, c := range calls {
+		if c.wasRead {
+			c.done <- nil
+		} else {
+			c.done <- failure
+		}
+	}
+}

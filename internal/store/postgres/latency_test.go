@@ -1,0 +1,121 @@
+package postgres
+
+import (
+	"bufio"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
+	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
+)
+
+// startLink counts whatever arrives together as one request.
+func startLink(t *testing.T, addr string) *faultproxy.Link {
+	eachWrite := func(r *bufio.Reader) ([]byte, bool, error) {
+		raw := make([]byte, 1<<16)
+		n, err := r.Read(raw)
+		return raw[:n], true, err
+	}
+	return faultproxy.StartLink(t, faultproxy.LinkConfig{Listen: "127.0.0.1:0", Upstreams: []string{addr}, Protocol: eachWrite})
+}
+
+func (p *process) acquireMany(n int) (grants []grant) {
+	p.t.Helper()
+	for i := range n {
+		grants = append(grants, p.acquire(store.ClaimSpec{Key: store.Key(fmt.Sprintf(`{"%d\", NULL}`, i))}))
+	}
+	return grants
+}
+
+func renewTogether(t *testing.T, grants []grant) {
+	var renewals sync.WaitGroup
+	for _, g := range grants {
+		renewals.Go(func() {
+			if err := g.Renew(request(t), store.Renewal{TTL: longTTL}); err != nil {
+				t.Errorf("Renew(%q) = %v, want nil", g.key, err)
+			}
+		})
+	}
+	renewals.Wait()
+}
+
+func TestConcurrentRequestsShareRoundTrips(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
+	for name, addr := range map[string]string{"direct": server.Addr(), "PgBouncer": postgrestest.StartPooler(t, server.Addr()).Addr()} {
+		t.Run(name, func(t *testing.T) {
+			link := startLink(t, addr)
+			c := newConfig(postgrestest.URL(link.Addr()))
+			grants := open(t, c).acquireMany(100)
+
+			link.Set(faultproxy.Condition{RoundTrip: 200 * time.Millisecond})
+			link.TakeRequests()
+			renewTogether(t, grants)
+			if sent := link.TakeRequests(); sent > len(grants)/2 {
+				t.Errorf("%d renewals took %d round trips, want at most half as many", len(grants), sent)
+			}
+
+			application := connect(t, server.URL())
+			for _, g := range grants {
+				execute(t, application, "SELECT locksidecar.check($1, $2, $3)", string(g.key), int64(g.fence), c.KeyPrefix)
+			}
+		})
+	}
+}
+
+func TestShortTimeoutKeepsTheConnection(t *testing.T) {
+	t.Parallel()
+	link := startLink(t, postgrestest.Start(t).Addr())
+	p := open(t, newConfig(postgrestest.URL(link.Addr())+"&pool_max_conns=1"))
+	p.backend.batcher.minTimeout = maxStall
+	p.awaitReady()
+	before := p.backend.pool.conns.Stat().NewConnsCount()
+
+	link.Set(faultproxy.Condition{HoldResponses: true})
+	_, err := p.backend.Load(requestWithin(t, shortTTL), key)
+	wantFailure(t, err, store.ReasonTimeout, "")
+	link.Set(faultproxy.Condition{})
+
+	p.acquire(store.ClaimSpec{})
+	if opened := p.backend.pool.conns.Stat().NewConnsCount() - before; opened != 0 {
+		t.Errorf("the store opened %d connections after a short timeout, want 0", opened)
+	}
+}
+
+// The role's isolation level would also fail a whole batch because of one row.
+func TestChangedOrLockedRowsFailOnlyTheirOwnWrites(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t, "default_transaction_isolation=serializable")
+	p := open(t, newConfig(server.URL()))
+	grants := p.acquireMany(3)
+
+	var calls []*call
+	for _, g := range grants {
+		old, err := p.backend.Load(request(t), g.key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := newChange(old)
+		calls = append(calls, &call{key: string(g.key), change: &c})
+	}
+
+	grants[0].renew()
+	administrator := connect(t, server.URL())
+	execute(t, administrator, "BEGIN")
+	execute(t, administrator, "DELETE FROM locksidecar.lock_records WHERE key = $1", string(grants[1].key))
+
+	err := p.backend.pool.run(request(t), func(conn *pgx.Conn) error { return p.backend.send(request(t), conn, calls) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []bool{false, false, true} {
+		if written := calls[i].version != 0; written != want {
+			t.Errorf("write %d took effect: %v, want %v", i, written, want)
+		}
+	}
+}
