@@ -55,7 +55,10 @@ func (c *claim) Acquire(ctx context.Context, minFence store.Fence) (store.Acquir
 	if ctx.Err() != nil {
 		return store.AcquireResult{}, errNotSent
 	}
-	o := c.compete(ctx, minFence)
+	o, p := c.compete(ctx, minFence)
+	if o.result.State == store.LockMinHold {
+		o.result = c.verifyMinHold(ctx, p, o.result)
+	}
 
 	grantedOrQueued := o.err == nil && (o.result.Fence > 0 || c.spec.Waits)
 	if grantedOrQueued || isUnknown(o.err) {
@@ -80,7 +83,8 @@ func (c *claim) Acquire(ctx context.Context, minFence store.Fence) (store.Acquir
 // compete runs rounds until one is final or more are unlikely to help. When votes
 // are split, the claim with the head's vote keeps its votes and the others give
 // way. Random backoff decides between processes that disagree about the head.
-func (c *claim) compete(ctx context.Context, minFence store.Fence) outcome {
+// It returns the outcome and the poll of the last round.
+func (c *claim) compete(ctx context.Context, minFence store.Fence) (outcome, *poll) {
 	// Start with the head node if the claim waits, because the head stores the queue. Do
 	// the same if a node is unhealthy, because split votes are then hard to resolve. A
 	// shared claim must not vote past a queued writer, which a stream of them would starve.
@@ -104,14 +108,14 @@ func (c *claim) compete(ctx context.Context, minFence store.Fence) outcome {
 		case o.verdict == blocked:
 			var ok bool
 			if next, ok = c.watchLoneVote(p); !ok {
-				return o
+				return o, p
 			}
 			c.giveWay(o.verdict)
 			start = time.Now()
 		case elapsed > 3*settleTime, o.verdict == outvoted && settled:
-			return o
+			return o, p
 		case o.err == nil && time.Until(p.deadline) < 2*(roundTrip+backoff):
-			return o // a refusal is more useful than a round that times out
+			return o, p // a refusal is more useful than a round that times out
 		case o.verdict == outvoted:
 			c.giveWay(o.verdict)
 			next = inspectOnly
@@ -127,12 +131,33 @@ func (c *claim) compete(ctx context.Context, minFence store.Fence) outcome {
 
 		select {
 		case <-ctx.Done():
-			return o
+			return o, p
 		case <-time.After(backoff/2 + rand.N(backoff)):
 		}
 		o, p = c.round(ctx, next, minFence)
 	}
-	return o
+	return o, p
+}
+
+// verifyMinHold turns a refusal for a minimum hold into an ordinary one, unless a majority
+// stores the hold. Callers take it for the record of a run, but one node may have missed
+// the removal of that record.
+func (c *claim) verifyMinHold(ctx context.Context, p *poll, refusal store.AcquireResult) store.AcquireResult {
+	stores := func(r response) bool { return r.refused() && r.State == store.LockMinHold }
+	known := func() bool {
+		return p.majority(stores) || !p.majority(func(r response) bool { return stores(r) || r.pending() })
+	}
+	p.sendAll(c.store.inspectRequest(c.spec.Key))
+	p.wait(ctx, known, known)
+	if p.majority(stores) {
+		return refusal
+	}
+
+	refusal.State = store.LockHeld
+	if c.spec.Waits {
+		refusal.ExpiresIn = min(refusal.ExpiresIn, minRecheckDelay) // the caller polls again then
+	}
+	return refusal
 }
 
 // completion returns the strategy that keeps the claim's votes and requests the missing ones.
