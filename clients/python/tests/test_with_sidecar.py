@@ -71,6 +71,23 @@ class ThreadsTest(unittest.TestCase):
             locks.once(self.id(), "1", work)
         self.assertTrue(locks.once(self.id(), "1", lambda lock: None))
 
+    def test_generator_function_is_not_recorded_as_done(self):
+        def generator(lock):
+            yield
+
+        async def async_generator(lock):
+            yield
+
+        for work in (generator, async_generator):
+            with self.assertRaisesRegex(TypeError, "generator"):
+                locks.once(self.id(), "1", work)
+        self.assertTrue(locks.once(self.id(), "1", lambda lock: None))
+
+    def test_id_must_be_a_string(self):
+        for run_id in (42, None):
+            with self.assertRaisesRegex(locksidecar.InvalidRequest, "id must be a string"):
+                locks.once(self.id(), run_id, lambda lock: None)
+
     def test_readme(self):
         readme = (Path(__file__).parent.parent / "README.md").read_text()
         names = {"save": mock.Mock(), "order": None, "start_due_jobs": mock.Mock(side_effect=SystemExit)}

@@ -179,9 +179,11 @@ class Client:
 
 
 def call(work: Callable[[Lock], T], lock: Lock) -> T:
-    """Calls work. A coroutine function would return without having done anything."""
+    """Calls work. A coroutine or generator function would return without having done anything."""
     result = work(lock)
     if inspect.iscoroutine(result):
         result.close()
         raise TypeError("work is a coroutine function; use once_async or lead_async")
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("work returned a generator, which would not run under the lock")
     return result

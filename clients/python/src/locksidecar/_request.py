@@ -60,6 +60,8 @@ class Request:
 
     def once(self, run_id: str, keep: Duration | None) -> "Request":
         """Makes this the request for a run whose success is recorded."""
+        if not isinstance(run_id, str):
+            raise InvalidRequest(f"id must be a string, not {type(run_id).__name__}")
         self._add("id", run_id)
         self.on_success = "&done=true"
         if keep is None:
