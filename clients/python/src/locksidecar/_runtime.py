@@ -8,11 +8,11 @@ event loop. Deadlines are readings of now(), or infinity.
 import asyncio
 import math
 import socket
-import threading
 import time
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Protocol, TypeVar, cast
 
+from . import _threads
 from ._clock import now
 
 T = TypeVar("T")
@@ -63,15 +63,13 @@ def timeout_until(deadline: float) -> float | None:
 
 class BackgroundThread:
     def __init__(self, coroutine: Coroutine[Any, Any, None]) -> None:
-        self._thread = threading.Thread(target=run, args=(coroutine,), name="locksidecar", daemon=True)
-        self._thread.start()
+        self._job = _threads.Job(lambda: run(coroutine))
 
     async def join(self, timeout: float) -> bool:
-        self._thread.join(timeout)
-        return not self._thread.is_alive()
+        return self._job.wait(timeout)
 
     def then(self, action: Callable[[], None]) -> None:
-        self._thread.join()
+        self._job.wait()
         action()
 
 
