@@ -58,7 +58,9 @@ func prepareJava(t *testing.T, source string) []string {
 	args = append(args, javaSources(t, filepath.Dir(source))...)
 	args = append(args, javaSources(t, filepath.Join(sidecartest.Root, "clients/java/src/main/java"))...)
 	compile(t, "javac", args...)
-	return []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classes, "Driver"} // uses less CPU time
+
+	mainClass := strings.TrimSuffix(filepath.Base(source), ".java")
+	return []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classes, mainClass} // uses less CPU time
 }
 
 func javaSources(t *testing.T, dir string) (paths []string) {

@@ -1,7 +1,9 @@
 'use strict';
 
+const { isGeneratorObject } = require('node:util/types');
+
 const { acquire } = require('./acquire');
-const { codeOf, isTemporary } = require('./errors');
+const { InvalidRequestError, codeOf, isTemporary } = require('./errors');
 const { Exchange, call } = require('./exchange');
 const { parseHolders } = require('./holders');
 const { checkOptions, checkString, optionsAndWork } = require('./options');
@@ -133,6 +135,9 @@ async function run(grant, work, success) {
   let result;
   try {
     result = await work(grant.toLock());
+    if (isGeneratorObject(result)) {
+      throw new InvalidRequestError({ title: 'invalid work', detail: 'it returned a generator, which would not run under the lock' });
+    }
   } catch (error) {
     await grant.release().catch(() => {}); // grant.loss has the only possible error
     // The AbortError of a Node.js API is not the work's own error: its cause is the loss.

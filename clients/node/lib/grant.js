@@ -93,9 +93,14 @@ class Grant {
    * @param {{ keepMs?: number }} [success] records the run as done
    * @returns {Promise<void>}
    */
-  release(success) {
+  async release(success) {
+    const releasedByWork = Boolean(this.released);
     if (!this.released) this.released = this.finish(success);
-    return this.released;
+    await this.released;
+
+    if (success && releasedByWork) {
+      throw new LockLostError({ cause: 'released', detail: 'the work released the lock, so its success was not recorded' });
+    }
   }
 
   /** @param {{ keepMs?: number }} [success] */

@@ -23,3 +23,6 @@ declare module 'node:timers' {
   export function clearTimeout(timer: object): void;
   export function setImmediate(callback: () => void): object;
 }
+declare module 'node:util/types' {
+  export function isGeneratorObject(value: unknown): boolean;
+}

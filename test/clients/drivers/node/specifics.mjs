@@ -53,3 +53,15 @@ test('invalid arguments are rejected before the work runs', async () => {
   ];
   for (const call of calls) await assert.rejects(call, InvalidRequestError, String(call));
 });
+
+test('once reports that the work released the lock, which records nothing', async () => {
+  await assert.rejects(locks.once('released', '1', (lock) => lock.release()), LockLostError);
+  assert.equal(await locks.once('released', '1', () => {}), true);
+});
+
+test('a generator function is not recorded as done', async () => {
+  for (const work of [function* () {}, async function* () {}]) {
+    await assert.rejects(locks.once('generator', '1', work), InvalidRequestError);
+  }
+  assert.equal(await locks.once('generator', '1', () => {}), true);
+});

@@ -139,6 +139,10 @@ public final class Lock implements AutoCloseable {
   private void finish(boolean done, Double keepMs) {
     boolean held;
     synchronized (mutex) {
+      if (closed && done) {
+        String detail = "the work closed the lock, so its success was not recorded";
+        throw new LockLostException(0, "released", detail);
+      }
       if (closed) {
         return;
       }
