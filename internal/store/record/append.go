@@ -2,7 +2,10 @@ package record
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/locksidecar/locksidecar/internal/store"
 )
 
 // The server retries concurrent appends against each other, and the holder's writes lose to
@@ -20,7 +23,7 @@ func (a *attempt) appendArrivals(st *step) (appended bool, err error) {
 	if !ok || !a.loaded || a.base.Seq == 0 {
 		return false, nil
 	}
-	arrivals := a.beginAppend(st)
+	arrivals, firstTime := a.beginAppend(st)
 	if len(arrivals) == 0 {
 		return false, nil
 	}
@@ -28,6 +31,10 @@ func (a *attempt) appendArrivals(st *step) (appended bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), appendTimeout)
 	defer cancel()
 	got, err := a.call(a.k, func() (Snapshot, error) { return appender.Append(ctx, a.k.key, arrivals) })
+	if store.IsCertain(err) || errors.Is(err, ErrConflict) {
+		a.forgetAppend(firstTime)
+		return false, err
+	}
 	if err != nil && ctx.Err() != nil {
 		a.pauseArrivals()
 		return false, errNeedsLoad
@@ -41,23 +48,36 @@ func (a *attempt) appendArrivals(st *step) (appended bool, err error) {
 }
 
 // beginAppend returns the waiters that the step adds to a contended record, unless the batch
-// must win a swap anyway.
-func (a *attempt) beginAppend(st *step) (arrivals []Arrival) {
+// must win a swap anyway. firstTime has those of their requests that no earlier append included.
+func (a *attempt) beginAppend(st *step) (arrivals []Arrival, firstTime batch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	if a.batch.any(func(r *request) bool { return r.urgent && r.joins == "" }) {
-		return nil
+		return nil, nil
 	}
 	for _, r := range a.batch {
 		i := st.position(r.joins)
 		contended := len(a.base.Queue) > 0 || r.conflicts > 0
 		if i >= 0 && a.base.position(r.joins) < 0 && contended && !r.abandoned() {
+			if !r.appended {
+				firstTime = append(firstTime, r)
+			}
 			r.appended = true
 			arrivals = append(arrivals, Arrival{st.Queue[i], st.Alive[a.process]})
 		}
 	}
-	return arrivals
+	return arrivals, firstTime
+}
+
+// forgetAppend notes that an append had no effect.
+func (a *attempt) forgetAppend(requests batch) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	for _, r := range requests {
+		r.appended = false
+	}
 }
 
 func (a *attempt) pauseArrivals() {

@@ -178,3 +178,45 @@ func TestUnreadableRecordGrantsNothing(t *testing.T) {
 		})
 	}
 }
+
+// A waiter retries an uncertain failure until its wait ends, which would hide a missing permission.
+func TestFailureToJoinIsCertainOnlyIfNoAppendCanTakeEffect(t *testing.T) {
+	denied := &store.Error{Reason: store.ReasonAuthFailed, Certain: true}
+	broken := &store.Error{Reason: store.ReasonBroken}
+	hangs := errors.New("no response")
+
+	for name, test := range map[string]struct {
+		appends []error
+		certain bool
+	}{
+		"denied":                 {[]error{denied}, true},
+		"throttled":              {[]error{record.Throttled(time.Second)}, true},
+		"denied after conflict":  {[]error{record.ErrConflict, denied}, true},
+		"broken":                 {[]error{broken}, false},
+		"denied after a timeout": {[]error{hangs, denied}, false},
+	} {
+		inWorld(t, twoClocks, func(w *world) {
+			w.hold(w.newProcess(), store.ClaimSpec{TTL: time.Hour})
+			w.wait(w.newProcess())
+
+			remaining := test.appends
+			late := w.newProcess()
+			late.link.setInterceptor(func(ctx context.Context, method string, send func() error) error {
+				if method != "Append" {
+					return send()
+				}
+				err := remaining[0]
+				remaining = remaining[1:]
+				if err == hangs {
+					<-ctx.Done()
+				}
+				return err
+			})
+
+			_, err := late.claim(store.ClaimSpec{Waits: true}).Acquire(w.Context(), 0)
+			if err == nil || store.IsCertain(err) != test.certain {
+				w.Errorf("%s: Acquire = %v with certain = %v, want an error with certain = %v", name, err, store.IsCertain(err), test.certain)
+			}
+		})
+	}
+}
