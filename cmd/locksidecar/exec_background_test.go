@@ -46,6 +46,7 @@ func TestScheduledRunFailsIfBackgroundProcessesAreStopped(t *testing.T) {
 	}{
 		"plain":  {"--nonblock", "0", 0},
 		"every":  {"--every=1h", "0", exitLost},
+		"id":     {"--id=1", "0", exitLost},
 		"once":   {"--once=1h", "0", exitLost},
 		"failed": {"--once=1h", "3", 3},
 	} {

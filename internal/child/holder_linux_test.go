@@ -87,7 +87,7 @@ func holderMain(text string) int {
 	var r outcome
 	if err == nil {
 		r.Result, err = Run(Config{
-			Path: path, Args: x.Run, Policy: x.Policy, LockFD: 5, Updates: updates, Signals: signals,
+			Path: path, Args: x.Run, Policy: x.Policy, LockFDs: []int{5}, Updates: updates, Signals: signals,
 			Logf:             func(format string, args ...any) { _ = reports.Encode(outcome{Message: fmt.Sprintf(format, args...)}) },
 			OnBackgroundWait: func() { _ = reports.Encode(outcome{Message: waitNotice}) },
 		})

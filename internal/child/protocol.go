@@ -12,8 +12,8 @@ import (
 // setup is the supervisor's first argument.
 type setup struct {
 	Policy
-	ConnFD int
-	LockFD int
+	ConnFD  int
+	LockFDs []int
 }
 
 // report is a message from the supervisor. At most one field is set. The last

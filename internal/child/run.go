@@ -35,11 +35,11 @@ type Config struct {
 	// Closing the channel means that the lock is lost.
 	Updates <-chan LeaseUpdate
 
-	// LockFD is a file descriptor that stays open until the command and its
+	// LockFDs are file descriptors that stay open until the command and its
 	// descendants have exited, even if this process is killed. Run closes this
-	// process's copy. A daemon can keep another, so the caller must shut the
-	// connection down. Use -1 for none.
-	LockFD int
+	// process's copies. A daemon can keep others, so the caller must shut the
+	// connections down. -1 is ignored.
+	LockFDs []int
 
 	// Signals are forwarded to the command. See CatchSignals.
 	Signals chan os.Signal
@@ -171,7 +171,9 @@ func suspendJob(supervisor *os.Process, signals chan os.Signal) {
 // startSupervisor starts this binary as the supervisor and returns a socket
 // connected to it. Each side detects the other's exit by EOF on that socket.
 func startSupervisor(cfg Config) (*os.Process, *os.File, error) {
-	defer syscall.Close(cfg.LockFD)
+	for _, fd := range cfg.LockFDs {
+		defer syscall.Close(fd)
+	}
 
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	if err != nil {
@@ -186,7 +188,7 @@ func startSupervisor(cfg Config) (*os.Process, *os.File, error) {
 		binary, _ = exec.LookPath(os.Args[0])
 	}
 
-	given, _ := json.Marshal(setup{Policy: cfg.Policy, ConnFD: fds[1], LockFD: cfg.LockFD}) // cannot fail
+	given, _ := json.Marshal(setup{Policy: cfg.Policy, ConnFD: fds[1], LockFDs: cfg.LockFDs}) // cannot fail
 	args := []string{supervisorName, string(given), cfg.Path}
 	supervisor, err := os.StartProcess(binary, append(args, cfg.Args...), &os.ProcAttr{
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},

@@ -57,11 +57,13 @@ func RunSupervisor() {
 	}
 
 	syscall.CloseOnExec(given.ConnFD)
-	syscall.CloseOnExec(given.LockFD)
+	for _, fd := range given.LockFDs {
+		syscall.CloseOnExec(fd)
 
-	// The command inherits this copy. If the holder and the supervisor are killed together,
-	// it keeps the lock held for the processes that survive.
-	_, _ = unix.FcntlInt(uintptr(given.LockFD), unix.F_DUPFD, minInheritedFD)
+		// The command inherits this copy. If the holder and the supervisor are killed together,
+		// it keeps the lock held for the processes that survive.
+		_, _ = unix.FcntlInt(uintptr(fd), unix.F_DUPFD, minInheritedFD)
+	}
 
 	conn := os.NewFile(uintptr(given.ConnFD), "holder")
 	s := supervisor{

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -90,7 +89,6 @@ var problemTypes = []problemType{
 		status:  http.StatusNotImplemented,
 		title:   "the operation is not supported",
 		detail:  "Redlock cannot enforce a limit, because each holder may have a different majority; use another store, or a shared or exclusive lock",
-		docs:    "Another store returns this code if `limit` exceeds its maximum number of holders, which `detail` then names.",
 		matches: is(store.ErrLimitUnsupported),
 	},
 	{
@@ -225,8 +223,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store is busy",
 		detail:  "it is overloaded or running a slow script, or all connections to it are in use; retry later",
-		docs:    "If the request exceeds one of the store's limits, such as its rate or number of waiters, `detail` names it.",
-		matches: hasReason(store.ReasonBusy, store.ReasonLimit),
+		matches: hasReason(store.ReasonBusy),
 	},
 	{
 		code:    "store_write_refused",
@@ -467,10 +464,10 @@ func hasType[T error](err error) bool {
 	return ok
 }
 
-func hasReason(reasons ...store.Reason) func(error) bool {
+func hasReason(reason store.Reason) func(error) bool {
 	return func(err error) bool {
 		failure, ok := errors.AsType[*store.Error](err)
-		return ok && slices.Contains(reasons, failure.Reason)
+		return ok && failure.Reason == reason
 	}
 }
 

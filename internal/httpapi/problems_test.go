@@ -54,7 +54,6 @@ func TestErrorResponses(t *testing.T) {
 		{storeFailure(store.ReasonTimeout), 503, "store_unavailable", ""},
 		{storeFailure(store.ReasonBroken), 503, "store_unavailable", ""},
 		{storeFailure(store.ReasonBusy), 503, "store_busy", ""},
-		{storeFailure(store.ReasonLimit), 503, "store_busy", ""},
 		{storeFailure(store.ReasonWriteRefused), 503, "store_write_refused", ""},
 		{storeFailure(store.ReasonAuthFailed), 503, "store_auth_failed", ""},
 		{storeFailure(store.ReasonRecovering), 503, "store_recovering", ""},

@@ -26,7 +26,10 @@ func Run(ctx context.Context, options Options) error {
 	if err := options.validate(); err != nil {
 		return err
 	}
-	x := newExecution(options)
+	x, err := newExecution(options)
+	if err != nil {
+		return err
+	}
 
 	// Report a missing command before waiting for the lock.
 	path, err := child.Find(options.Command[0])
@@ -53,6 +56,7 @@ type execution struct {
 	wait     waitPolicy
 	schedule *jobSchedule  // nil without --every
 	window   time.Duration // 0 without --once
+	once     *runOnce      // nil without --id and --cron
 
 	path         string        // of the command's executable
 	scope        string        // identifies the store; set only with --direct
@@ -63,7 +67,7 @@ type execution struct {
 	stderr *logging.AsyncWriter
 }
 
-func newExecution(options Options) *execution {
+func newExecution(options Options) (*execution, error) {
 	options.Parameters = options.acquireParameters()
 	x := &execution{
 		Options:      options,
@@ -77,25 +81,29 @@ func newExecution(options Options) *execution {
 	if options.Once != nil {
 		x.window = *options.Once
 	}
-	return x
+
+	var err error
+	x.once, err = newRunOnce(options, x.began)
+	return x, err
 }
 
 // scheduled reports whether other starts skip the job after this run has succeeded.
-func (x *execution) scheduled() bool { return x.schedule != nil || x.window > 0 }
+func (x *execution) scheduled() bool { return x.schedule != nil || x.window > 0 || x.once != nil }
 
 // showsProgress reports whether exec says what it is waiting for.
 func (x *execution) showsProgress() bool { return x.Verbose || !x.Quiet && cli.IsTerminal(os.Stderr) }
 
 // run acquires the lock, runs the command and releases the lock.
 func (x *execution) run(ctx context.Context) error {
+	if x.once != nil {
+		return x.runByID(ctx)
+	}
+
 	start := time.Now()
 	lock, err := x.acquire(ctx)
 	if conflict := asConflict(err); conflict != nil {
-		reportsSkip := x.Verbose && x.scheduled()
-		if reportsSkip {
-			x.reportSkip(conflict)
-		}
-		return &ConflictError{Err: err, Reported: reportsSkip}
+		reported := x.scheduled() && x.reportSkip(conflict)
+		return &ConflictError{Err: err, Reported: reported}
 	}
 	if err != nil {
 		return err
@@ -104,7 +112,7 @@ func (x *execution) run(ctx context.Context) error {
 	acquiredAt := time.Now()
 	x.verbosef("acquired the lock after %s (fencing token %d)", duration.Format(acquiredAt.Sub(start)), lock.Grant.FencingToken)
 
-	result, err := x.runCommand(lock)
+	result, err := x.runCommand(lock, watchLease(lock))
 	if err != nil {
 		_ = x.releaseAsFailed(lock) // the command never ran, so let another client try
 		return err
@@ -115,6 +123,11 @@ func (x *execution) run(ctx context.Context) error {
 		x.verbosef("released the lock after %s (the command exited with code %d)", duration.Format(time.Since(acquiredAt)), result.Code)
 	}
 
+	return x.reportOutcome(result, releaseErr)
+}
+
+// reportOutcome prints what the exit code cannot say, and returns the result of Run.
+func (x *execution) reportOutcome(result child.Result, releaseErr error) error {
 	message, err := outcome(result, releaseErr)
 	if message != "" {
 		x.logf("%s", message)
@@ -126,8 +139,9 @@ func (x *execution) run(ctx context.Context) error {
 	return err
 }
 
-// runCommand runs the command under the lock. An error means that it did not start.
-func (x *execution) runCommand(lock *client.Stream) (child.Result, error) {
+// runCommand runs the command under the lock and any further locks, for as long as the lease
+// allows. An error means that it did not start.
+func (x *execution) runCommand(lock *client.Stream, lease <-chan child.LeaseUpdate, further ...*client.Stream) (child.Result, error) {
 	killAfter, err := resolveKillAfter(x.KillAfter, lock.Grant)
 	if err != nil {
 		return child.Result{}, err
@@ -143,12 +157,17 @@ func (x *execution) runCommand(lock *client.Stream) (child.Result, error) {
 		go x.sendHeartbeats(ctx, lock.Grant)
 	}
 
+	fds := []int{lock.DupFD()}
+	for _, other := range further {
+		fds = append(fds, other.DupFD())
+	}
+
 	result, err := child.Run(child.Config{
 		Path:    x.path,
 		Args:    x.Command,
-		LockFD:  lock.DupFD(),
+		LockFDs: fds,
 		Policy:  child.Policy{KillAfter: killAfter, BackgroundWait: x.BackgroundWait, AllowDaemons: x.AllowDaemons},
-		Updates: watchLease(lock),
+		Updates: lease,
 		Signals: x.signals,
 		Logf:    x.logf,
 
@@ -168,8 +187,7 @@ func (x *execution) reportBackgroundWait() {
 
 // releaseAfterRun releases the lock with the minimum hold that the result calls for.
 func (x *execution) releaseAfterRun(lock *client.Stream, result child.Result) error {
-	// A command that exec stopped has failed, even if it handled SIGTERM and exited 0.
-	failed := result.Code != 0 || result.StopReason != "" || result.BackgroundStopped
+	failed := !succeeded(result)
 	switch {
 	case failed && x.FreeOnFailure:
 		return x.releaseAsFailed(lock)
@@ -177,6 +195,11 @@ func (x *execution) releaseAfterRun(lock *client.Stream, result child.Result) er
 		return x.releaseAsSucceeded(lock)
 	}
 	return x.release(lock, false)
+}
+
+// succeeded is false for a command that exec stopped, even if it handled SIGTERM and exited 0.
+func succeeded(result child.Result) bool {
+	return result.Code == 0 && result.StopReason == "" && !result.BackgroundStopped
 }
 
 // outcome returns an optional message for the user, and the result of Run.
@@ -205,6 +228,13 @@ func (x *execution) logf(format string, args ...any) {
 
 func (x *execution) verbosef(format string, args ...any) {
 	if x.Verbose {
+		x.logf(format, args...)
+	}
+}
+
+// noticef reports something unexpected that is not a failure.
+func (x *execution) noticef(format string, args ...any) {
+	if !x.Quiet {
 		x.logf(format, args...)
 	}
 }

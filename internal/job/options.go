@@ -29,6 +29,10 @@ type Options struct {
 	Every *time.Duration // if set, the command runs once per tick of this period
 	Once  *time.Duration // if set, a run that started less than this long ago is a conflict
 
+	ID   *string        // if set, the command succeeds at most once for this run ID
+	Cron *string        // if set, the run ID is the latest tick of this cron expression
+	Keep *time.Duration // how long the success of a run ID is recorded; nil for the default
+
 	KillAfter      *time.Duration // between SIGTERM and SIGKILL; nil for the default
 	BackgroundWait time.Duration  // for background processes, after the command has exited
 	AllowDaemons   bool           // processes that have called setsid may outlive the lock
@@ -39,8 +43,13 @@ type Options struct {
 }
 
 func (o Options) validate() error {
-	if o.Every != nil && (*o.Every < minPeriod || *o.Every > maxPeriod) {
+	switch {
+	case o.Every != nil && (*o.Every < minPeriod || *o.Every > maxPeriod):
 		return optionErrorf("--every must be from 2s to 366d, got %s", duration.Format(*o.Every))
+	case o.Keep != nil && o.ID == nil && o.Cron == nil:
+		return optionErrorf("--keep needs --id or --cron")
+	case o.Keep != nil && (*o.Keep < minKeep || *o.Keep > maxKeep):
+		return optionErrorf("--keep must be from 1s to 366d, got %s", duration.Format(*o.Keep))
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package job
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/client"
@@ -31,6 +32,9 @@ func (x *execution) acquireForEvery(ctx context.Context) (*client.Stream, error)
 	})
 	if err != nil {
 		return lock, err
+	}
+	if x.schedule.metGuard {
+		x.noticef("the store is new or has restarted (restart guard); if it has lost the record of a run, the job now runs again")
 	}
 	return lock, x.checkSidecarSupportsEvery(ctx, lock.Grant)
 }
@@ -101,11 +105,20 @@ func isSameOwnerConflict(err error) bool {
 	return code == "owner_busy" || code == "parameter_mismatch"
 }
 
-// reportSkip prints who ran the job and when.
-func (x *execution) reportSkip(conflict *client.RefusedError) {
+// reportSkip prints who ran the job and when, if the skip is doubtful or exec is verbose.
+func (x *execution) reportSkip(conflict *client.RefusedError) (reported bool) {
 	reason := "the job is running"
 	if conflict.State == store.LockMinHold {
 		reason = "the job has already run"
 	}
-	x.verbosef("skipped, because %s: %s", reason, describeConflict(conflict))
+	message := fmt.Sprintf("skipped, because %s: %s", reason, describeConflict(conflict))
+
+	if x.schedule != nil {
+		if doubt := x.schedule.doubtAboutSkip(conflict); doubt != "" {
+			x.noticef("%s; %s", message, doubt)
+			return !x.Quiet
+		}
+	}
+	x.verbosef("%s", message)
+	return x.Verbose
 }

@@ -11,8 +11,8 @@ var (
 	ErrGone        = errors.New("the key does not exist")
 	ErrKeyConflict = errors.New("the key holds a value that is not a lock")
 
-	// ErrLimitUnsupported means that the store cannot count that many holders of a semaphore.
-	ErrLimitUnsupported = errors.New("the store does not support this semaphore")
+	// ErrLimitUnsupported means that the store cannot count the holders of a semaphore.
+	ErrLimitUnsupported = errors.New("the store does not support semaphores")
 )
 
 // Error is a failed store request.

@@ -22,3 +22,16 @@ func TestEveryRejectsAnOldSidecar(t *testing.T) {
 		s.must(t, http.StatusCreated, "POST", "/locks/job")
 	})
 }
+
+func TestRunIDsRejectAnOldSidecar(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, old *version) {
+		s := old.serve(t, "REDIS_ADDRS="+redistest.Start(t).Addr())
+
+		for _, flag := range []string{"--id=1", "--cron=@daily"} {
+			code, output := current.run(t, nil, "exec", "--url", s.URL, flag, "job", "--", "false")
+			if code != 69 || !strings.Contains(output, "upgrade the sidecar") {
+				t.Errorf("%s: got exit code %d and %q, want 69 and the advice to upgrade", flag, code, output)
+			}
+		}
+	})
+}

@@ -63,7 +63,7 @@ func (c *claim) checkLimits() error {
 
 	limits := c.s.cfg.Limits
 	if c.spec.Limit.IsSemaphore() && limits.Holders > 0 && c.spec.Limit.Capacity() > limits.Holders {
-		return unsupportedLimit(limits.Holders)
+		return tooManyHolders(limits.Holders)
 	}
 	if err := c.s.admission.admitClaim(c.s.cfg.Now(), limits); err != nil {
 		return err

@@ -13,7 +13,7 @@ func (s *step) checkLimits(spec store.ClaimSpec) error {
 
 	switch {
 	case hasRoom && s.hasMaxHolders():
-		return limitError("this store allows at most %d holders per lock", limits.Holders)
+		return tooManyHolders(limits.Holders)
 	case !hasRoom && !spec.Waits:
 		return nil // it will not enter the record
 	case spec.Waits && reaches(len(s.Queue), limits.Waiters):
@@ -44,11 +44,8 @@ func (s *step) otherWaitingProcesses() int {
 
 func reaches(count, limit int) bool { return limit > 0 && count >= limit }
 
-// unsupportedLimit refuses a semaphore that is too large. Unlike after a limitError, no retry
-// can succeed.
-func unsupportedLimit(holders int) error {
-	text := fmt.Sprintf("this store allows at most %d holders per lock; use a lower limit, or another store", holders)
-	return fmt.Errorf("%w: %w", store.ErrLimitUnsupported, store.Public(text))
+func tooManyHolders(limit int) error {
+	return limitError("this store allows at most %d holders per lock", limit)
 }
 
 func limitError(format string, args ...any) error {
