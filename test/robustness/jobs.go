@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,14 +20,32 @@ import (
 )
 
 const (
-	jobCount    = 3
 	jobTicks    = 3
 	jobPeriod   = 8 * time.Second
 	jobTTL      = 3 * time.Second
 	jobDuration = 200 * time.Millisecond
 
-	// jobRetryTime ends a tick's retries before they would count for the next tick.
-	jobRetryTime = jobPeriod * 3 / 8
+	// jobPollTime is how long a waiter may need to notice that a lock has expired.
+	jobPollTime = 2 * time.Second
+)
+
+// jobModes has one element per job.
+var jobModes = []history.JobMode{
+	history.Every, history.Every, history.Every,
+	history.Cron, history.Cron, history.ByID, history.ByID,
+}
+
+// jobLateness is how long after its tick a host may start or retry. Except with --id, a
+// later start would count for the next tick.
+var jobLateness = map[history.JobMode]struct{ start, retry time.Duration }{
+	history.Every: {jobPeriod / 4, jobPeriod * 3 / 8},
+	history.Cron:  {jobPeriod * 3 / 4, jobPeriod * 3 / 4},
+	history.ByID:  {jobPeriod * 5 / 4, jobPeriod * 2},
+}
+
+var (
+	loggedTick = regexp.MustCompile(`the tick (\S+Z)`)
+	doneRecord = regexp.MustCompile(`job-\d+@`)
 )
 
 // jobScript prints the time in microseconds until its stdin is closed, and then succeeds.
@@ -37,7 +56,7 @@ const jobScript = `while echo "${EPOCHREALTIME/[.,]/}"; read -t 0.05; (($? > 128
 func jobScenario(store storeKind, seed uint64) (scenario, []history.Job) {
 	r := rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(store.name)))))
 	storeFaults := slices.DeleteFunc(slices.Clone(store.faults), func(f fault) bool { return f.effect == history.LosesData })
-	jobs := make([]history.Job, jobCount)
+	jobs := make([]history.Job, len(jobModes))
 
 	// One fault meets each of the first two ticks. The last tick has no excuse.
 	storeStep := randomStep(r, storeFaults, between(r, time.Second, jobPeriod/2))
@@ -69,33 +88,63 @@ type jobTick struct {
 }
 
 func (b *testbed) scheduleJobs(jobs []history.Job) {
+	b.ignoreDoneRecords()
+
+	// The ticks of --cron are fixed, so the scenario's faults wait for them.
+	cronTick := time.Now().Add(time.Second + jobPeriod).Truncate(jobPeriod)
+	time.Sleep(time.Until(cronTick) - time.Second)
+
+	for i, mode := range jobModes {
+		jobs[i] = history.Job{
+			Key:    fmt.Sprint("job-", i),
+			Mode:   mode,
+			Period: jobPeriod,
+			Expiry: jobTTL + b.expiryMargin + jobPollTime,
+			Ticks:  make([][]history.JobStart, jobTicks+1), // a delayed start can belong to a further tick
+		}
+		first := time.Now().Add(between(b.random, 0, jobPeriod/4))
+		if mode == history.Cron {
+			first = cronTick
+		}
+		b.scheduleTicks(&jobs[i], i, first)
+	}
+}
+
+// ignoreDoneRecords excludes the records of successful runs from the leftovers.
+func (b *testbed) ignoreDoneRecords() {
+	all := b.leftovers
+	b.leftovers = func() []string { return slices.DeleteFunc(all(), doneRecord.MatchString) }
+}
+
+func (b *testbed) scheduleTicks(job *history.Job, number int, first time.Time) {
 	// SIGHUP is forwarded, so the command fails. SIGKILL leaves the lease of --direct behind.
 	signals := []syscall.Signal{0, syscall.SIGHUP, syscall.SIGKILL}
 
-	for i := range jobs {
-		jobs[i] = history.Job{Key: fmt.Sprint("job-", i), Period: jobPeriod, Ticks: make([][]history.JobStart, jobTicks)}
-		first := time.Now().Add(between(b.random, 0, jobPeriod/4))
+	for index := range jobTicks {
+		tick := &jobTick{
+			job:      job,
+			index:    index,
+			at:       first.Add(time.Duration(index) * jobPeriod),
+			duration: jobDuration,
+			signal:   signals[(number+index)%len(signals)],
+		}
+		if index == 0 && tick.signal == 0 {
+			tick.duration = jobPeriod + jobPeriod/8
+		}
 
-		for index := range jobTicks {
-			tick := &jobTick{
-				job:      &jobs[i],
-				index:    index,
-				at:       first.Add(time.Duration(index) * jobPeriod),
-				duration: jobDuration,
-				signal:   signals[(i+index)%len(signals)],
-			}
-			if i == 0 && index == 0 {
-				tick.duration = jobPeriod + jobPeriod/8
+		for host := range sidecarCount {
+			// One host is punctual, which leaves time for a takeover.
+			lateness := jobLateness[job.Mode].start
+			if host == index {
+				lateness = jobPeriod / 4
 			}
 
-			for host := range sidecarCount {
-				skew := between(b.random, 0, jobPeriod/4)
-				direct := oneIn(b.random, 2)
-				b.clients.Go(func() {
-					time.Sleep(time.Until(tick.at) + skew)
-					b.runTick(tick, host, direct)
-				})
-			}
+			delay := between(b.random, 0, lateness)
+			direct := oneIn(b.random, 2)
+			b.clients.Go(func() {
+				time.Sleep(time.Until(tick.at) + delay)
+				b.runTick(tick, host, direct)
+			})
 		}
 	}
 }
@@ -109,14 +158,37 @@ func (b *testbed) runTick(tick *jobTick, host int, direct bool) {
 			return
 		}
 
+		index := tick.indexOf(start)
 		b.mu.Lock()
-		tick.job.Ticks[tick.index] = append(tick.job.Ticks[tick.index], start)
+		tick.job.Ticks[index] = append(tick.job.Ticks[index], start)
 		b.mu.Unlock()
 
-		if start.ExitCode == 0 || time.Since(tick.at) > jobRetryTime {
+		if start.ExitCode == 0 || time.Since(tick.at) > jobLateness[tick.job.Mode].retry {
 			return
 		}
 	}
+}
+
+// indexOf returns the tick that a start belongs to. On a busy machine, exec --cron can
+// begin so late that it belongs to the next one.
+func (t *jobTick) indexOf(start history.JobStart) int {
+	next := t.at.Add(jobPeriod)
+	match := loggedTick.FindStringSubmatch(start.Log)
+	if match != nil && match[1] == next.UTC().Format(time.RFC3339) && time.Until(next) < jobPeriod/8 {
+		return t.index + 1
+	}
+	return t.index
+}
+
+// modeFlag returns the flag that makes exec run the tick once.
+func (t *jobTick) modeFlag() string {
+	switch t.job.Mode {
+	case history.Cron:
+		return "--cron=@every " + jobPeriod.String()
+	case history.ByID:
+		return fmt.Sprint("--id=", t.index)
+	}
+	return "--every=" + jobPeriod.String()
 }
 
 // startJob runs exec once.
@@ -127,7 +199,7 @@ func (b *testbed) startJob(tick *jobTick, host int, direct bool) (start history.
 	}
 
 	cmd := sidecartest.Command(b.t, b.binary, b.sidecars[host].storeSettings,
-		"exec", via, "--verbose", "--every", jobPeriod.String(), "--ttl", jobTTL.String(), tick.job.Key,
+		"exec", via, "--verbose", tick.modeFlag(), "--ttl", jobTTL.String(), tick.job.Key,
 		"--", "bash", "-c", jobScript)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

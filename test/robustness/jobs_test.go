@@ -30,7 +30,7 @@ func testJobs(t *testing.T, store storeKind, seed uint64) {
 	var ticks, missed, doubles int
 	for _, job := range jobs {
 		report := job.Check(h.Faults)
-		ticks += len(job.Ticks)
+		ticks += jobTicks
 		missed += report.MissedTicks
 		doubles += report.DoubleRuns
 		if len(report.Violations) > 0 {
@@ -39,7 +39,7 @@ func testJobs(t *testing.T, store storeKind, seed uint64) {
 	}
 	t.Logf("%d ticks, %d missed, %d double runs", ticks, missed, doubles)
 
-	if missed == ticks {
+	if missed >= ticks {
 		t.Errorf("no tick had a successful run\n%s", jobs[0].Timeline(h))
 	}
 	if len(h.Crashes)+len(h.Leftovers) > 0 {

@@ -30,6 +30,7 @@ func startKubernetes(t *testing.T, s scenario) *deployment {
 	plane := &controlPlane{server: server, namespace: server.NewNamespace(t)}
 
 	d := &deployment{kubernetes: plane}
+	d.expiryMargin = 5 * time.Second
 	d.leftovers = func() []string { return nil } // Leases outlast a scenario by design
 	d.connect = func(string) ([]*faultproxy.Link, []string) {
 		proxy := server.NewProxy(t)

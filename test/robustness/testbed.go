@@ -27,6 +27,9 @@ type deployment struct {
 	// leftovers lists the data that must not outlive the locks.
 	leftovers func() []string
 
+	// expiryMargin is how long the store keeps a lock beyond its TTL.
+	expiryMargin time.Duration
+
 	// The servers, for the faults of each topology.
 	redis        []*redistest.Server
 	passwordFile string

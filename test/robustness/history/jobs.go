@@ -16,10 +16,21 @@ const (
 	jobKillTolerance = 250 * time.Millisecond
 )
 
-// Job is the history of one key under exec --every.
+// JobMode is the flag of exec that a job uses.
+type JobMode int
+
+const (
+	Every JobMode = iota
+	Cron
+	ByID
+)
+
+// Job is the history of one key.
 type Job struct {
 	Key    string
+	Mode   JobMode
 	Period time.Duration
+	Expiry time.Duration // the longest time until a waiter replaces a killed exec
 	Ticks  [][]JobStart
 }
 
@@ -35,6 +46,7 @@ type JobStart struct {
 
 func (s JobStart) ran() bool       { return s.Command != Span{} }
 func (s JobStart) succeeded() bool { return s.ran() && s.ExitCode == 0 }
+func (s JobStart) killed() bool    { return s.ExitCode < 0 }
 func (s JobStart) skipped() bool   { return !s.ran() && s.ExitCode == 0 }
 
 // JobReport is the result of [Job.Check]. The counts include the documented exceptions,
@@ -53,7 +65,7 @@ func (r *JobReport) violatef(format string, args ...any) {
 func (j Job) Check(faults []Fault) (report JobReport) {
 	for tick, starts := range j.Ticks {
 		successes := runsInOrder(starts, JobStart.succeeded)
-		if len(successes) == 0 {
+		if len(starts) > 0 && len(successes) == 0 {
 			report.MissedTicks++
 			if !j.mayMiss(tick, faults) {
 				report.violatef("tick %d was missed", tick)
@@ -62,14 +74,18 @@ func (j Job) Check(faults []Fault) (report JobReport) {
 
 		for i := 1; i < len(successes); i++ {
 			report.DoubleRuns++
-			if !j.mayRepeat(successes[i-1], successes[i]) {
+			if !j.mayRepeat(successes[i-1], successes[i], faults) {
 				report.violatef("tick %d ran twice", tick)
 			}
 		}
 
 		for _, start := range starts {
-			if start.skipped() && !j.maySkip(start, faults) {
+			switch {
+			case !start.skipped():
+			case j.Mode == Every && !j.maySkip(start, faults):
 				report.violatef("tick %d was skipped without a live or successful run", tick)
+			case j.Mode != Every && (len(successes) == 0 || start.End < successes[0].Command.End):
+				report.violatef("tick %d was skipped before it had succeeded", tick)
 			}
 		}
 	}
@@ -89,15 +105,19 @@ func runsInOrder(starts []JobStart, keep func(JobStart) bool) []JobStart {
 	return runs
 }
 
-// mayMiss reports whether a tick met a run of another tick, or reported a failure
-// during a fault.
+// mayMiss reports whether a tick met a run of another tick, gave up before the lock of a
+// killed exec had expired, or reported a failure during a fault. Only a fault excuses a
+// miss with --id, whose starts do not give up.
 func (j Job) mayMiss(tick int, faults []Fault) bool {
 	others := slices.Concat(slices.Concat(j.Ticks[:tick], j.Ticks[tick+1:])...)
 	for _, start := range j.Ticks[tick] {
 		for _, other := range others {
-			if other.ran() && start.overlaps(other.Command.widen(0, jobStartTolerance)) {
+			if j.Mode != ByID && other.ran() && start.overlaps(other.Command.widen(0, jobStartTolerance)) {
 				return true
 			}
+		}
+		if j.Mode != ByID && j.gaveUpBeforeExpiry(start) {
+			return true
 		}
 		for _, fault := range faults {
 			if start.ExitCode != 0 && fault.Impact != Harmless && start.overlaps(fault.Span) {
@@ -108,9 +128,23 @@ func (j Job) mayMiss(tick int, faults []Fault) bool {
 	return false
 }
 
-// mayRepeat reports whether the first success was not recorded, or the second start
+func (j Job) gaveUpBeforeExpiry(start JobStart) bool {
+	gaveUp := !start.ran() && start.ExitCode > 0
+	return gaveUp && slices.ContainsFunc(slices.Concat(j.Ticks...), func(other JobStart) bool {
+		return other.killed() && instant(start.End).overlaps(instant(other.End).widen(0, j.Expiry))
+	})
+}
+
+// mayRepeat reports whether the first run warned that its success was not recorded. With a
+// run ID, a fault must have caused that. With --every, the second start may also have
 // exceeded the supported skew and acquired the lock after the window.
-func (j Job) mayRepeat(first, second JobStart) bool {
+func (j Job) mayRepeat(first, second JobStart, faults []Fault) bool {
+	if j.Mode != Every {
+		return first.Unrecorded && slices.ContainsFunc(faults, func(f Fault) bool {
+			return f.Impact != Harmless && first.overlaps(f.Span)
+		})
+	}
+
 	skewed := second.Start.Sub(first.Start) > j.Period/4
 	return first.Unrecorded || skewed && second.Command.Start.Sub(first.Start) > j.Period/2
 }

@@ -8,14 +8,19 @@ import (
 	"github.com/locksidecar/locksidecar/internal/clock"
 )
 
+func jobSpan(from, to clock.Instant) Span { return Span{Start: from * 1e9, End: to * 1e9} }
+
+func jobRun(from, to clock.Instant, code int) JobStart {
+	return JobStart{Span: jobSpan(from, to), Command: jobSpan(from, to), ExitCode: code}
+}
+
+func jobExit(at clock.Instant, code int) JobStart {
+	return JobStart{Span: jobSpan(at, at), ExitCode: code}
+}
+
 func TestJobCheck(t *testing.T) {
-	seconds := func(from, to clock.Instant) Span { return Span{Start: from * 1e9, End: to * 1e9} }
-	run := func(from, to clock.Instant, code int) JobStart {
-		return JobStart{Span: seconds(from, to), Command: seconds(from, to), ExitCode: code}
-	}
-	exit := func(at clock.Instant, code int) JobStart { return JobStart{Span: seconds(at, at), ExitCode: code} }
-	outage := []Fault{{Span: seconds(0, 100), Impact: Outage}}
-	unrecorded := run(1, 2, 0)
+	outage := []Fault{{Span: jobSpan(0, 100), Impact: Outage}}
+	unrecorded := jobRun(1, 2, 0)
 	unrecorded.Unrecorded = true
 
 	for name, tt := range map[string]struct {
@@ -23,19 +28,48 @@ func TestJobCheck(t *testing.T) {
 		faults []Fault
 		want   JobReport
 	}{
-		"retry and skip":  {[][]JobStart{{run(1, 2, 1), run(3, 4, 0), exit(9, 0)}}, nil, JobReport{}},
-		"long run":        {[][]JobStart{{run(1, 70, 0)}, {exit(61, 0)}}, nil, JobReport{MissedTicks: 1}},
-		"reported outage": {[][]JobStart{{exit(1, 69)}}, outage, JobReport{MissedTicks: 1}},
-		"unrecorded":      {[][]JobStart{{unrecorded, run(9, 10, 0)}}, outage, JobReport{DoubleRuns: 1}},
-		"missed":          {[][]JobStart{{exit(1, 69)}}, nil, JobReport{1, 0, []string{"tick 0 was missed"}}},
-		"double":          {[][]JobStart{{run(1, 2, 0), run(9, 10, 0)}}, outage, JobReport{0, 1, []string{"tick 0 ran twice"}}},
-		"overlap":         {[][]JobStart{{run(1, 70, 0)}, {run(61, 62, 0)}}, outage, JobReport{0, 0, []string{"two runs overlap"}}},
-		"retry skipped": {[][]JobStart{{run(1, 2, -1), exit(3, 0)}}, outage,
+		"retry and skip":  {[][]JobStart{{jobRun(1, 2, 1), jobRun(3, 4, 0), jobExit(9, 0)}}, nil, JobReport{}},
+		"long run":        {[][]JobStart{{jobRun(1, 70, 0)}, {jobExit(61, 0)}}, nil, JobReport{MissedTicks: 1}},
+		"reported outage": {[][]JobStart{{jobExit(1, 69)}}, outage, JobReport{MissedTicks: 1}},
+		"unrecorded":      {[][]JobStart{{unrecorded, jobRun(9, 10, 0)}}, outage, JobReport{DoubleRuns: 1}},
+		"missed":          {[][]JobStart{{jobExit(1, 69)}}, nil, JobReport{1, 0, []string{"tick 0 was missed"}}},
+		"double":          {[][]JobStart{{jobRun(1, 2, 0), jobRun(9, 10, 0)}}, outage, JobReport{0, 1, []string{"tick 0 ran twice"}}},
+		"overlap":         {[][]JobStart{{jobRun(1, 70, 0)}, {jobRun(61, 62, 0)}}, outage, JobReport{0, 0, []string{"two runs overlap"}}},
+		"retry skipped": {[][]JobStart{{jobRun(1, 2, -1), jobExit(3, 0)}}, outage,
 			JobReport{1, 0, []string{"tick 0 was skipped without a live or successful run"}}},
 	} {
 		got := Job{Period: time.Minute, Ticks: tt.ticks}.Check(tt.faults)
 		if !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
+		}
+	}
+}
+
+func TestJobCheckWithRunIDs(t *testing.T) {
+	outage := []Fault{{Span: jobSpan(0, 100), Impact: Outage}}
+	unrecorded := jobRun(1, 2, 0)
+	unrecorded.Unrecorded = true
+	const skipped, missed, twice = "tick 0 was skipped before it had succeeded", "tick 0 was missed", "tick 0 ran twice"
+
+	for name, tt := range map[string]struct {
+		mode   JobMode
+		ticks  [][]JobStart
+		faults []Fault
+		want   []string
+	}{
+		"takeover and late skip":   {ByID, [][]JobStart{{jobRun(1, 2, -1), jobRun(3, 4, 0), jobExit(90, 0)}}, nil, nil},
+		"skip of a live run":       {Cron, [][]JobStart{{jobRun(1, 9, 0), jobExit(5, 0)}}, outage, []string{skipped}},
+		"skip for another tick":    {Cron, [][]JobStart{{jobExit(9, 0)}, {jobRun(1, 4, 0)}}, outage, []string{missed, skipped}},
+		"late repetition":          {ByID, [][]JobStart{{jobRun(1, 2, 0), jobRun(50, 51, 0)}}, outage, []string{twice}},
+		"reported repetition":      {ByID, [][]JobStart{{unrecorded, jobRun(9, 10, 0)}}, outage, nil},
+		"repetition without fault": {ByID, [][]JobStart{{unrecorded, jobRun(9, 10, 0)}}, nil, []string{twice}},
+		"gave up before expiry":    {Cron, [][]JobStart{{jobRun(50, 55, -1), jobExit(60, 75)}}, nil, nil},
+		"gave up after expiry":     {Cron, [][]JobStart{{jobRun(1, 2, -1), jobExit(60, 75)}}, nil, []string{missed}},
+		"gave up with --id":        {ByID, [][]JobStart{{jobRun(50, 55, -1), jobExit(60, 75)}}, nil, []string{missed}},
+	} {
+		job := Job{Mode: tt.mode, Period: time.Minute, Expiry: 10 * time.Second, Ticks: tt.ticks}
+		if got := job.Check(tt.faults).Violations; !reflect.DeepEqual(got, tt.want) {
+			t.Errorf("%s: violations = %q, want %q", name, got, tt.want)
 		}
 	}
 }
