@@ -13,7 +13,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-var pages = []string{"README.md", "docs/using.md", "docs/recipes.md", "docs/http-clients.md"}
+var pages = []string{"README.md", "docs/using.md", "docs/recipes.md", "docs/http-clients.md", "docs/jobs.md"}
 
 // TestDocumentedCode runs every code block that names its language. Only addresses
 // and the path of the binary are replaced, and imports are added. Blocks that run

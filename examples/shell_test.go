@@ -11,14 +11,16 @@ import (
 )
 
 func TestCronJobRunsOnce(t *testing.T) {
-	p := sidecartest.Start(t, "DEFAULT_TTL=4s") // for frequent heartbeats
+	p := sidecartest.Start(t)
 	first := start(t, p, "shell/cron-job.sh", "sh", "-c", "trap 'exit 0' TERM; echo runs; while :; do sleep 0.05; done")
 	first.Await("runs")
-	second := start(t, p, "shell/cron-job.sh", "echo", "runs twice").WantExit(0)
+	second := start(t, p, "shell/cron-job.sh", "echo", "runs twice")
+	awaitWaiting(t, p)
 
 	first.Signal(syscall.SIGTERM) // exec forwards it
 	first.WantExit(0)
-	third := start(t, p, "shell/cron-job.sh", "echo", "runs twice").WantExit(0) // within the minimum hold
+	second.WantExit(0)
+	third := start(t, p, "shell/cron-job.sh", "echo", "runs twice").WantExit(0)
 	if got := second.Stdout.String() + third.Stdout.String(); got != "" {
 		t.Errorf("output of the later runs = %q, want none", got)
 	}

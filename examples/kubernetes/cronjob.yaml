@@ -1,18 +1,21 @@
 # A CronJob that runs once a day, even if several clusters start it. The other
-# starts log who ran it and exit with code 0. If the run fails or its pod dies, the
-# Job's retry runs. --max-hold stops a run that hangs.
+# starts log who ran it and exit with code 0. If the run fails or its pod dies, a
+# waiting start or the Job's retry runs. --max-hold stops a run that hangs.
+#
+# --cron repeats the schedule. If a pod can start after the next tick, or a manually
+# created Job must always run, replace it with: --id, $(JOB_NAME)
 apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: nightly-report
 spec:
   schedule: "0 3 * * *"
+  timeZone: Etc/UTC # for another zone, also start --cron with CRON_TZ=ZONE
   concurrencyPolicy: Allow # the lock prevents concurrent runs
   startingDeadlineSeconds: 600
   jobTemplate:
     spec:
       backoffLimit: 2
-      podReplacementPolicy: Failed # a retry would skip while a terminating pod still runs
       template:
         metadata:
           labels: {app: nightly-report, locksidecar.io/inject: "true"}
@@ -23,6 +26,9 @@ spec:
           containers:
             - name: app
               image: curlimages/curl:8.17.0 # replace with your image
-              command: [/opt/locksidecar/locksidecar, exec, --every, 24h, --verbose, --max-hold, 1h, nightly-report, --]
+              command: [/opt/locksidecar/locksidecar, exec, --cron, "0 3 * * *", --verbose, --max-hold, 1h, nightly-report, --]
               args: [sh, -c, 'echo "reporting with fencing token $LOCK_FENCING_TOKEN"']
+              env:
+                - name: JOB_NAME # the same for all retries of one tick
+                  valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}
               securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

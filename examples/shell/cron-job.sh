@@ -1,8 +1,8 @@
 #!/bin/sh
 # Runs a daily job on only one of the machines that start it. The other starts
-# are skipped with exit code 0. A job that fails or is killed can be retried.
-# --max-hold stops a job that hangs.
+# wait for it. They exit 0 if it succeeds, and one takes over if it fails.
+# --cron must match the crontab and its time zone. --max-hold stops a job that hangs.
 #
-#   cron-job.sh ./report.sh --of yesterday
+#   0 3 * * * cron-job.sh ./report.sh --of yesterday
 set -eu
-exec locksidecar exec --every 24h --max-hold 1h --note "nightly report on ${HOSTNAME:-unknown}" nightly-report -- "$@"
+exec locksidecar exec --cron 'CRON_TZ=UTC 0 3 * * *' --max-hold 1h nightly-report -- "$@"
