@@ -44,14 +44,12 @@ info:
     HEAD works like GET, without the body. An unknown path returns 404 `not_found`, and an unsupported method returns
     405 `method_not_allowed`.
 
-    Malformed HTTP (400) and headers above 20 KiB (431) are rejected in plain text, before
-    the request has any effect.
+    Malformed HTTP (400) and headers above 20 KiB (431) are rejected in plain text, before the request has any effect.
 
     ## Timeouts
 
-    A request to the store times out after a quarter of the lock's TTL, but no less than 300 ms and no more than 3 s.
-    A request without a TTL times out after 3 s. LOCKSIDECAR_STORE_TIMEOUT replaces both with a fixed value. With the
-    defaults, set the client's timeout to at least `wait` plus 10 s.
+    With the default settings, set the client's timeout to at least `wait` plus 10 s. docs/api.md#timeouts lists the
+    sidecar's own timeouts.
 
     ## Shutdown
 
@@ -271,8 +269,7 @@ paths:
         therefore safe to retry. The parameters that the retry sets must match the held lock.
 
         Without `wait`, the request fails if the lock is held. With `wait`, it joins a FIFO queue. A store request
-        that is in flight can delay the response beyond `wait` by the store timeout (TTL/4, from 300 ms to 3 s, unless
-        LOCKSIDECAR_STORE_TIMEOUT is set).
+        that is in flight can delay the response beyond `wait` by the store timeout.
 
         With `bind=connection`, the response is an event stream, and closing the connection releases the lock. **When
         the stream ends for any reason, the client no longer holds the lock.**
