@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/kubernetes"
 	"github.com/locksidecar/locksidecar/internal/testutil/kubetest"
 )
@@ -43,6 +44,21 @@ func permissionCases(t *test) {
 		t.namespace.Allow(allVerbsBut("update")...)
 		t.wantRefusal(t.renew(claim), "may not update leases", remedy)
 		t.wantRefusal(s.Ping(t.context()), "may not update leases", remedy)
+	})
+
+	t.run("a waiter that may not join the queue is refused", func(t *test) {
+		waiter := store.ClaimSpec{Key: exclusive.Key, Waits: true}
+		t.hold(t.open(process{}), exclusive)
+		t.acquire(t.open(process{}), waiter)
+
+		// An append that times out on a busy machine makes the refusal uncertain.
+		t.namespace.Allow(allVerbsBut("patch")...)
+		var err error
+		t.eventually("a certain refusal", func() bool {
+			err = t.acquireError(t.open(process{}), waiter)
+			return store.IsCertain(err)
+		})
+		t.wantRefusal(err, "may not patch leases", remedy)
 	})
 
 	t.run("Ping reports a namespace that accepts no Leases", func(t *test) {
