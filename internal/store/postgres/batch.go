@@ -11,6 +11,10 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
+// readCommittedSQL overrides the role's default until the commit. With a higher level, a conflict
+// on one key would fail the calls for other keys. SET TRANSACTION would log a warning.
+const readCommittedSQL = `SET transaction_isolation = 'read committed'`
+
 // send runs the calls as one transaction, in one round trip. Separate transactions would need
 // a pipeline, in which a pooler can reassign the server connection too early.
 //
@@ -18,10 +22,7 @@ import (
 // that no row is locked while the server waits for more of them.
 func (b *backend) send(ctx context.Context, conn *pgx.Conn, calls []*call) error {
 	var batch pgx.Batch
-	if len(calls) > 1 {
-		// With a higher level, a conflict on one row would fail all calls.
-		batch.Queue("SET transaction_isolation = 'read committed'")
-	}
+	batch.Queue(readCommittedSQL)
 
 	var writes []*call
 	for _, c := range calls {

@@ -69,8 +69,6 @@ func (b *backend) apply(ctx context.Context, c change) (version int64, clock rec
 	failure := b.batcher.do(ctx, write)
 
 	switch {
-	case failure != nil && hasCode(failure, codeSerialization): // the role's default isolation level is above READ COMMITTED
-		return 0, clock, record.ErrConflict
 	case failure != nil:
 		b.writable.Store(false)
 		return 0, clock, failure

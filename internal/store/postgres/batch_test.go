@@ -87,10 +87,26 @@ func TestShortTimeoutKeepsTheConnection(t *testing.T) {
 	}
 }
 
-// The role's isolation level would also fail a whole batch because of one row.
-func TestChangedOrLockedRowsFailOnlyTheirOwnWrites(t *testing.T) {
+func TestWritesIgnoreTheDefaultIsolationLevel(t *testing.T) {
 	t.Parallel()
 	server := postgrestest.Start(t, "default_transaction_isolation=serializable")
+	p := open(t, newConfig(server.URL()))
+	p.awaitReady()
+
+	application := connect(t, server.URL())
+	execute(t, application, "ALTER TABLE locksidecar.lock_records ADD isolation text DEFAULT current_setting('transaction_isolation')")
+	p.acquire(store.ClaimSpec{})
+
+	var level string
+	err := application.QueryRow(request(t), "SELECT isolation FROM locksidecar.lock_records").Scan(&level)
+	if err != nil || level != "read committed" {
+		t.Errorf("the write's isolation level = %q, %v; want read committed", level, err)
+	}
+}
+
+func TestChangedOrLockedRowsFailOnlyTheirOwnWrites(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
 	p := open(t, newConfig(server.URL()))
 	grants := p.acquireMany(3)
 
