@@ -1,12 +1,11 @@
 package main
 
 import (
-	"errors"
 	"net/http"
 
 	"github.com/spf13/cobra"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/internal/apicall"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -19,13 +18,13 @@ func breakThroughSidecar(cmd *cobra.Command, key store.Key) (handled bool, _ err
 	}
 
 	request := func(method, path string) error {
-		ctx, cancel := sidecar.WithTimeout(cmd.Context(), client.ResponseTimeout)
+		ctx, cancel := apicall.WithTimeout(cmd.Context(), sidecar, apicall.ResponseTimeout)
 		defer cancel()
-		_, _, err := sidecar.Do(ctx, method, path+string(key), nil, nil)
+		_, err := sidecar.Call(ctx, method, path+string(key), nil, nil)
 		return err
 	}
 
-	stored, ok := errors.AsType[*client.RefusedError](request(http.MethodGet, "/locks/"))
+	stored, ok := apicall.AsProblem(request(http.MethodGet, "/locks/"))
 	if !ok || stored.State != store.LockMinHold {
 		return false, nil
 	}
@@ -43,7 +42,7 @@ func breakThroughSidecar(cmd *cobra.Command, key store.Key) (handled bool, _ err
 }
 
 // minHoldGrant converts the sidecar's description of a minimum hold.
-func minHoldGrant(stored *client.RefusedError) store.Grant {
+func minHoldGrant(stored *apicall.Problem) store.Grant {
 	grant := store.Grant{State: store.LockMinHold}
 	if holder := stored.Holder; holder != nil {
 		grant.Holder = &store.Holder{Pod: holder.Pod, Note: holder.Note}

@@ -6,8 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/api"
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/internal/apicall"
 )
 
 func extendCommand() *cobra.Command {
@@ -31,7 +32,7 @@ periodically as a heartbeat. It never acquires a lock.`,
 }
 
 func runExtend(ctx context.Context, cmd *cobra.Command, sidecar *client.Client, args []string) error {
-	grant, err := sidecar.Grant(ctx, http.MethodPatch, args[0], requestParameters(cmd))
+	grant, err := apicall.RequestGrant(ctx, sidecar, http.MethodPatch, args[0], requestParameters(cmd))
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/client"
 )
 
 func drainCommand() *cobra.Command {
@@ -37,7 +37,7 @@ on clusters without native sidecars.`,
 // postTo implements a command that sends one POST request without parameters.
 func postTo(path string) clientFunc {
 	return func(ctx context.Context, _ *cobra.Command, sidecar *client.Client, _ []string) error {
-		_, _, err := sidecar.Do(ctx, http.MethodPost, path, nil, nil)
+		_, err := sidecar.Call(ctx, http.MethodPost, path, nil, nil)
 		return err
 	}
 }

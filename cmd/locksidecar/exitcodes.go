@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/locksidecar/locksidecar/internal/apicall"
 	"github.com/locksidecar/locksidecar/internal/child"
-	"github.com/locksidecar/locksidecar/internal/client"
 	"github.com/locksidecar/locksidecar/internal/interrupt"
 	"github.com/locksidecar/locksidecar/internal/sidecar"
 )
@@ -77,14 +77,14 @@ func exitCode(err error) int {
 		return start.Code
 	}
 
-	switch client.Classify(err) {
-	case client.ClassConflict:
+	switch apicall.Classify(err) {
+	case apicall.ClassConflict:
 		return exitNotAcquired
-	case client.ClassLost:
+	case apicall.ClassLost:
 		return exitLost
-	case client.ClassInvalid:
+	case apicall.ClassInvalid:
 		return exitUsage
-	case client.ClassUnavailable:
+	case apicall.ClassUnavailable:
 		return exitUnavailable
 	}
 	return exitFailure

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
-	"github.com/locksidecar/locksidecar/internal/client"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -63,7 +63,7 @@ func findLatestRun(ctx context.Context, sidecar *client.Client, key store.Key) (
 	for cursor := api.FirstCursor; cursor != ""; {
 		var page api.LockPage
 		params := url.Values{"all": {"true"}, "cursor": {cursor}, "prefix": {key.RunPrefix()}}
-		if _, _, err := sidecar.Do(ctx, http.MethodGet, "/locks", params, &page); err != nil {
+		if _, err := sidecar.Call(ctx, http.MethodGet, "/locks", params, &page); err != nil {
 			return latest, false
 		}
 

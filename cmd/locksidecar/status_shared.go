@@ -7,21 +7,21 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
-	"github.com/locksidecar/locksidecar/internal/client"
 )
 
 // printSeveralGrants is status for a key of which the sidecar has several grants. It fails
 // if any of them is lost, because that may be the caller's.
 func printSeveralGrants(ctx context.Context, cmd *cobra.Command, sidecar *client.Client, key string) error {
 	var holders api.Holders
-	if _, _, err := sidecar.Do(ctx, http.MethodGet, "/holders/"+key, nil, &holders); err != nil {
+	if _, err := sidecar.Call(ctx, http.MethodGet, "/holders/"+key, nil, &holders); err != nil {
 		return err
 	}
 
 	var list struct{ Locks []api.Entry }
-	if _, _, err := sidecar.Do(ctx, http.MethodGet, "/locks", nil, &list); err != nil {
+	if _, err := sidecar.Call(ctx, http.MethodGet, "/locks", nil, &list); err != nil {
 		return err
 	}
 	entries := slices.DeleteFunc(list.Locks, func(e api.Entry) bool { return string(e.Key) != key })

@@ -18,9 +18,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/e2e/journal"
 	"github.com/locksidecar/locksidecar/internal/api"
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/internal/apicall"
 	"github.com/locksidecar/locksidecar/internal/clock"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
@@ -63,7 +64,7 @@ func main() {
 	var err error
 	w.out, err = os.OpenFile(filepath.Join(*dir, w.name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	check(err)
-	w.sidecar, err = client.New(os.Getenv("LOCKSIDECAR_URL"), nil)
+	w.sidecar, err = client.New(client.Config{})
 	check(err)
 
 	var cancel context.CancelFunc
@@ -129,7 +130,7 @@ func (w *worker) round() {
 	release := func() {
 		if stream != nil {
 			stream.Close()
-		} else if err := w.sidecar.Release(context.Background(), grant, false); err != nil {
+		} else if err := apicall.Release(context.Background(), w.sidecar, grant, false); err != nil {
 			fmt.Fprintln(os.Stderr, "worker:", err)
 		}
 	}
@@ -178,23 +179,23 @@ func (w *worker) round() {
 }
 
 // acquire requests the lock. Termination cancels the wait.
-func (w *worker) acquire() (client.Grant, *client.Stream, error) {
+func (w *worker) acquire() (apicall.Grant, *apicall.Stream, error) {
 	if w.bind {
-		stream, err := w.sidecar.Bind(w.term, w.key, w.request, client.BindOptions{})
+		stream, err := apicall.Bind(w.term, w.sidecar, w.key, w.request, apicall.BindOptions{})
 		if err != nil {
-			return client.Grant{}, nil, err
+			return apicall.Grant{}, nil, err
 		}
 		return stream.Grant, stream, nil
 	}
 	defer w.sidecar.Close() // disconnect after the response, as curl does
-	grant, err := w.sidecar.Grant(w.term, http.MethodPost, w.key, w.request)
+	grant, err := apicall.RequestGrant(w.term, w.sidecar, http.MethodPost, w.key, w.request)
 	return grant, nil, err
 }
 
 // watchValidity sends each new end of validity to updates, and closes the channel
 // when the lock is lost. It reads the stream of a bound lock, and otherwise polls
 // every 100 ms. A failed poll leaves the previous validity in effect.
-func (w *worker) watchValidity(held context.Context, fence store.Fence, stream *client.Stream, updates chan<- clock.Instant) {
+func (w *worker) watchValidity(held context.Context, fence store.Fence, stream *apicall.Stream, updates chan<- clock.Instant) {
 	defer close(updates)
 	for held.Err() == nil {
 		var until clock.Instant
@@ -213,9 +214,9 @@ func (w *worker) watchValidity(held context.Context, fence store.Fence, stream *
 			until = e.ValidUntil
 		} else {
 			time.Sleep(100 * time.Millisecond)
-			grant, err := w.sidecar.Grant(held, http.MethodGet, w.key, url.Values{"fencing_token": {fmt.Sprint(fence)}})
+			grant, err := apicall.RequestGrant(held, w.sidecar, http.MethodGet, w.key, url.Values{"fencing_token": {fmt.Sprint(fence)}})
 			w.sidecar.Close()
-			if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Status < 500 {
+			if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status < 500 {
 				return
 			}
 			if err != nil {

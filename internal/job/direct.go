@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/internal/apicall"
 	"github.com/locksidecar/locksidecar/internal/interrupt"
 	"github.com/locksidecar/locksidecar/internal/sidecar"
 )
@@ -47,5 +47,5 @@ func (x *execution) runEmbedded(ctx context.Context, direct *sidecar.Direct) err
 func storeMayHaveCaused(err error) bool {
 	_, failedCheck := errors.AsType[*sidecar.StoreError](err)
 	_, undecided := errors.AsType[*UndecidedError](err)
-	return failedCheck || undecided || client.Classify(err) == client.ClassUnavailable
+	return failedCheck || undecided || apicall.Classify(err) == apicall.ClassUnavailable
 }

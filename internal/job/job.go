@@ -3,14 +3,13 @@ package job
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/apicall"
 	"github.com/locksidecar/locksidecar/internal/child"
 	"github.com/locksidecar/locksidecar/internal/cli"
-	"github.com/locksidecar/locksidecar/internal/client"
 	"github.com/locksidecar/locksidecar/internal/duration"
 	"github.com/locksidecar/locksidecar/internal/logging"
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -141,7 +140,7 @@ func (x *execution) reportOutcome(result child.Result, releaseErr error) error {
 
 // runCommand runs the command under the lock and any further locks, for as long as the lease
 // allows. An error means that it did not start.
-func (x *execution) runCommand(lock *client.Stream, lease <-chan child.LeaseUpdate, further ...*client.Stream) (child.Result, error) {
+func (x *execution) runCommand(lock *apicall.Stream, lease <-chan child.LeaseUpdate, further ...*apicall.Stream) (child.Result, error) {
 	killAfter, err := resolveKillAfter(x.KillAfter, lock.Grant)
 	if err != nil {
 		return child.Result{}, err
@@ -186,7 +185,7 @@ func (x *execution) reportBackgroundWait() {
 }
 
 // releaseAfterRun releases the lock with the minimum hold that the result calls for.
-func (x *execution) releaseAfterRun(lock *client.Stream, result child.Result) error {
+func (x *execution) releaseAfterRun(lock *apicall.Stream, result child.Result) error {
 	failed := !succeeded(result)
 	switch {
 	case failed && x.FreeOnFailure:
@@ -204,7 +203,7 @@ func succeeded(result child.Result) bool {
 
 // outcome returns an optional message for the user, and the result of Run.
 func outcome(result child.Result, releaseErr error) (message string, err error) {
-	refused, _ := errors.AsType[*client.RefusedError](releaseErr)
+	refused, _ := apicall.AsProblem(releaseErr)
 	switch {
 	case result.StopReason != "": // already reported
 		return "", ErrLockLost

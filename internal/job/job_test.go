@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/locksidecar/locksidecar/internal/apicall"
 	"github.com/locksidecar/locksidecar/internal/child"
-	"github.com/locksidecar/locksidecar/internal/client"
 )
 
 // classOf names the kind of an error, or returns "" for nil.
@@ -19,11 +19,11 @@ func classOf(err error) string {
 		return ""
 	case asConflict(err) != nil:
 		return "conflict"
-	case invalidOption, client.Classify(err) == client.ClassInvalid:
+	case invalidOption, apicall.Classify(err) == apicall.ClassInvalid:
 		return "invalid"
 	case undecided:
 		return "undecided"
-	case client.Classify(err) == client.ClassUnavailable:
+	case apicall.Classify(err) == apicall.ClassUnavailable:
 		return "unavailable"
 	}
 	return "other"

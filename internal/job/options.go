@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/duration"
 	"github.com/locksidecar/locksidecar/internal/sidecar"
 )

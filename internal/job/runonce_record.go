@@ -6,11 +6,12 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/client"
+	"github.com/locksidecar/locksidecar/internal/apicall"
 )
 
 // recordSuccess turns the lock KEY@ID into the record of a success, or warns that it could not.
-func (x *execution) recordSuccess(run *client.Stream) {
+func (x *execution) recordSuccess(run *apicall.Stream) {
 	r := successRecorder{execution: x, lock: run}
 	defer r.closeLock()
 
@@ -38,8 +39,8 @@ func (x *execution) recordSuccess(run *client.Stream) {
 type successRecorder struct {
 	*execution
 
-	lock      *client.Stream // nil after a loss
-	lostGrant client.Grant
+	lock      *apicall.Stream // nil after a loss
+	lostGrant apicall.Grant
 	lostErr   error
 	uncertain bool // a release may have recorded the success without confirming that
 
@@ -57,14 +58,14 @@ func (r *successRecorder) attempt(ctx context.Context) error {
 	}
 
 	lock, err := r.requestWith(ctx, r.runParameters(), 0)
-	refused, _ := errors.AsType[*client.RefusedError](err)
+	refused, _ := apicall.AsProblem(err)
 	switch {
 	case err == nil:
 		r.lock = lock
 		return r.releaseAsDone(ctx)
 	case isDone(err):
 		r.ranAgain = !r.uncertain || isLaterHolder(refused.Holder, r.lostGrant)
-		r.unconfirmed = client.ProblemCode(r.lostErr) == "lost"
+		r.unconfirmed = client.Code(r.lostErr) == "lost"
 		return nil
 	}
 	return err
@@ -80,14 +81,14 @@ func (r *successRecorder) releaseAsDone(ctx context.Context) error {
 	parameters.Set("id", r.once.id)
 	parameters.Set("done", "true")
 	parameters.Set("keep", r.once.retention().Round(time.Millisecond).String())
-	_, _, err := r.Sidecar.Do(ctx, http.MethodDelete, "/locks/"+r.Key, parameters, nil)
+	_, err := r.Sidecar.Call(ctx, http.MethodDelete, "/locks/"+r.Key, parameters, nil)
 
 	unreachable, _ := errors.AsType[*client.UnreachableError](err)
 	switch {
 	case err == nil:
 	case unreachable != nil:
 		r.uncertain = r.uncertain || unreachable.Sent
-	case isTransient(err):
+	case client.Temporary(err):
 		r.uncertain = true
 	default: // the sidecar no longer holds the lock
 		r.lostGrant = r.lock.Grant

@@ -10,9 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/api"
+	"github.com/locksidecar/locksidecar/internal/apicall"
 	"github.com/locksidecar/locksidecar/internal/child"
-	"github.com/locksidecar/locksidecar/internal/client"
 	"github.com/locksidecar/locksidecar/internal/duration"
 	"github.com/locksidecar/locksidecar/internal/interrupt"
 )
@@ -25,8 +26,8 @@ var errRunLockLost = errors.New("the lock of the run was lost")
 // KEY@ID comes first, so a start can skip a finished run while another run holds KEY, and
 // only one start per ID waits for KEY. No start waits for KEY@ID while it holds KEY.
 type runLocks struct {
-	run   *client.Stream // KEY@ID excludes the same run, and becomes the record of its success
-	key   *client.Stream // KEY excludes all other runs
+	run   *apicall.Stream // KEY@ID excludes the same run, and becomes the record of its success
+	key   *apicall.Stream // KEY excludes all other runs
 	lease <-chan child.LeaseUpdate
 }
 
@@ -109,14 +110,14 @@ func (x *execution) waitForRunLocks(ctx context.Context) (runLocks, error) {
 }
 
 // waitWithParameters acquires one of the locks. An outage can last until the next tick, so it is reported.
-func (x *execution) waitWithParameters(ctx context.Context, parameters url.Values) (*client.Stream, error) {
+func (x *execution) waitWithParameters(ctx context.Context, parameters url.Values) (*apicall.Stream, error) {
 	start := time.Now()
 	reported := false
 	policy := x.once.waitPolicy(x.Wait, x.began)
 
-	return x.waitWithProgress(ctx, policy, func(ctx context.Context, wait time.Duration) (*client.Stream, error) {
+	return x.waitWithProgress(ctx, policy, func(ctx context.Context, wait time.Duration) (*apicall.Stream, error) {
 		lock, err := x.requestWith(ctx, parameters, wait)
-		if isTransient(err) && !reported && time.Since(start) > maxOutage {
+		if client.Temporary(err) && !reported && time.Since(start) > maxOutage {
 			x.logf("still retrying: %v", err)
 			reported = true
 		}
@@ -159,9 +160,9 @@ func (x *execution) releaseRun(locks runLocks) error {
 }
 
 // isDone reports whether an acquire request has found the record of a success.
-func isDone(err error) bool { return client.ProblemCode(err) == "done" }
+func isDone(err error) bool { return client.Code(err) == "done" }
 
-func (x *execution) reportStart(grant client.Grant) {
+func (x *execution) reportStart(grant apicall.Grant) {
 	if x.once.isLate(x.began) {
 		x.noticef("running %s; %s", x.once, x.describeLateStart())
 	}
@@ -170,7 +171,7 @@ func (x *execution) reportStart(grant client.Grant) {
 
 // reportDone explains a skip. An expected one is silent, because cron mails any output.
 func (x *execution) reportDone(err error) {
-	done, _ := errors.AsType[*client.RefusedError](err)
+	done, _ := apicall.AsProblem(err)
 	message := fmt.Sprintf("skipped, because %s has already succeeded: %s", x.once, describeConflict(done))
 
 	switch {
@@ -198,12 +199,12 @@ func (x *execution) isOtherSchedule(holder *api.Holder) bool {
 
 // explainNotStarted returns the result of Run for a failed acquisition.
 func (x *execution) explainNotStarted(err error) error {
-	if client.ProblemCode(err) == "invalid_parameter" && strings.Contains(err.Error(), `unknown parameter "id"`) {
+	if client.Code(err) == "invalid_parameter" && strings.Contains(err.Error(), `unknown parameter "id"`) {
 		return undecidedErrorf("--id and --cron need a sidecar newer than version 0.3.0; upgrade the sidecar at %s, or use --direct", x.Sidecar.URL())
 	}
 
 	conflict := asConflict(err) != nil
-	if x.once.nextTickHasBegun() && (conflict || isTransient(err)) {
+	if x.once.nextTickHasBegun() && (conflict || client.Temporary(err)) {
 		err = fmt.Errorf("gave up on %s, because the next tick has begun: %w", x.once, err)
 	}
 	if conflict {

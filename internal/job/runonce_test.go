@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/client"
 )
 
 // startCron describes a start that begins now.

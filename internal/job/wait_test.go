@@ -9,12 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/client"
+	"github.com/locksidecar/locksidecar/internal/apicall"
 	"github.com/locksidecar/locksidecar/internal/duration"
 )
 
 func refusal(code string, status int) error {
-	return &client.RefusedError{Code: code, Status: status}
+	return &apicall.Problem{Code: code, Status: status}
 }
 
 // responder simulates a sidecar. It receives the time since the first request and
@@ -24,7 +25,7 @@ type responder func(elapsed, wait time.Duration) error
 // simulateWait runs a policy against a responder. Call it in virtual time.
 func simulateWait(ctx context.Context, policy waitPolicy, respond responder) (elapsed time.Duration, requests int, err error) {
 	start := time.Now()
-	_, err = policy.acquire(ctx, func(ctx context.Context, wait time.Duration) (*client.Stream, error) {
+	_, err = policy.acquire(ctx, func(ctx context.Context, wait time.Duration) (*apicall.Stream, error) {
 		requests++
 		err := respond(time.Since(start), wait)
 		return nil, cmp.Or(context.Cause(ctx), err)
@@ -104,7 +105,7 @@ func TestWaitPolicyJoinsTheQueueOnce(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
 			joined := 0
-			_, err := tt.policy.acquire(t.Context(), func(ctx context.Context, wait time.Duration) (*client.Stream, error) {
+			_, err := tt.policy.acquire(t.Context(), func(ctx context.Context, wait time.Duration) (*apicall.Stream, error) {
 				if wait != duration.Forever {
 					return nil, heldFor(30*h, h)(time.Since(start), wait)
 				}

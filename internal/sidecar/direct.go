@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/config"
 	"github.com/locksidecar/locksidecar/internal/logging"
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -109,7 +109,7 @@ func (d *Direct) Embed(ctx context.Context, build Build) (_ *client.Client, shut
 	if err != nil {
 		return nil, nil, err
 	}
-	embedded, err := client.New("http://"+listener.Addr().String(), token)
+	embedded, err := client.New(client.Config{URL: "http://" + listener.Addr().String(), Token: secret})
 	if err != nil {
 		listener.Close()
 		return nil, nil, err

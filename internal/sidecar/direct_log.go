@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/locksidecar/locksidecar/internal/client"
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
@@ -74,7 +74,7 @@ func (h *hiddenErrors) appendTo(err error) error {
 	defer h.mu.Unlock()
 
 	// The causes replace the API's advice, which refers to a sidecar's log.
-	refused, _ := errors.AsType[*client.RefusedError](err)
+	refused, _ := errors.AsType[*client.Error](err)
 	if refused != nil && refused.Status == http.StatusServiceUnavailable && len(h.causes) > 0 {
 		err = &StoreError{Err: errors.New(refused.Title)}
 	}

@@ -1,10 +1,11 @@
-package client
+package apicall
 
 import (
 	"context"
 	"fmt"
 	"time"
 
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/duration"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
@@ -13,10 +14,10 @@ import (
 // requested wait. One API call can involve several store requests.
 const ResponseTimeout = 5 * store.MaxRequestTimeout
 
-// WithTimeout returns a context whose expiry is reported as an [*UnreachableError].
-func (c *Client) WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, timeout, &UnreachableError{
-		URL:  c.url,
+// WithTimeout returns a context whose expiry is reported as a [*client.UnreachableError].
+func WithTimeout(ctx context.Context, c *client.Client, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, timeout, &client.UnreachableError{
+		URL:  c.URL(),
 		Sent: true,
 		Err:  fmt.Errorf("timed out after %s", duration.Format(timeout)),
 	})

@@ -1,4 +1,4 @@
-package client
+package apicall
 
 import (
 	"errors"
@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/clock"
 	"github.com/locksidecar/locksidecar/internal/httpapi"
 	"github.com/locksidecar/locksidecar/internal/locker"
@@ -26,9 +27,9 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/locksidecar/locksidecar/internal/httpconn.(*poller).run"))
 }
 
-func newClient(t *testing.T, url string) *Client {
+func newClient(t *testing.T, url string) *client.Client {
 	t.Helper()
-	c, err := New(url, nil)
+	c, err := client.New(client.Config{URL: url})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +38,7 @@ func newClient(t *testing.T, url string) *Client {
 }
 
 // startSidecar serves the real API on the memory store.
-func startSidecar(t *testing.T) (*Client, *locker.Locker) {
+func startSidecar(t *testing.T) (*client.Client, *locker.Locker) {
 	t.Helper()
 	locks := locker.New(lockertest.Config(clock.BootTime), memory.New("shop/web-0"))
 	go locks.Run(t.Context())
@@ -60,7 +61,7 @@ func startSidecar(t *testing.T) (*Client, *locker.Locker) {
 	return newClient(t, "http://"+listener.Addr().String()), locks
 }
 
-func startServer(t *testing.T, handler http.HandlerFunc) *Client {
+func startServer(t *testing.T, handler http.HandlerFunc) *client.Client {
 	t.Helper()
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
@@ -68,7 +69,7 @@ func startServer(t *testing.T, handler http.HandlerFunc) *Client {
 }
 
 // startFake serves a fixed response and records the last request.
-func startFake(t *testing.T, status int, contentType, body string) (c *Client, last *http.Request) {
+func startFake(t *testing.T, status int, contentType, body string) (c *client.Client, last *http.Request) {
 	t.Helper()
 	last = new(http.Request)
 	c = startServer(t, func(w http.ResponseWriter, r *http.Request) {
@@ -80,24 +81,13 @@ func startFake(t *testing.T, status int, contentType, body string) (c *Client, l
 	return c, last
 }
 
-func mustAcquire(t *testing.T, c *Client, key string, params url.Values) Grant {
+func mustAcquire(t *testing.T, c *client.Client, key string, params url.Values) Grant {
 	t.Helper()
-	grant, err := c.Grant(t.Context(), http.MethodPost, key, params)
+	grant, err := RequestGrant(t.Context(), c, http.MethodPost, key, params)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return grant
-}
-
-// acquireError acquires the key "k" and returns the error, which must have type E.
-func acquireError[E error](t *testing.T, c *Client, params url.Values) E {
-	t.Helper()
-	_, err := c.Grant(t.Context(), http.MethodPost, "k", params)
-	typed, ok := errors.AsType[E](err)
-	if !ok {
-		t.Fatalf("error = %v (%T), want a %T", err, err, typed)
-	}
-	return typed
 }
 
 func wantEqual[T comparable](t *testing.T, what string, got, want T) {
