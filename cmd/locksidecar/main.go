@@ -40,8 +40,8 @@ func main() {
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "locksidecar",
-		Short: "Distributed locks over HTTP, backed by Redis or etcd",
-		Long: `Distributed locks over HTTP, backed by Redis or etcd.
+		Short: "Distributed locks over HTTP",
+		Long: `Distributed locks over HTTP, stored in Kubernetes, PostgreSQL, Redis or etcd.
 
 Without a command, locksidecar runs the sidecar. Configure it with LOCKSIDECAR_*
 environment variables (docs/config.md). Most commands are clients of a running
