@@ -2120,7 +2120,7 @@ components:
       type: object
       additionalProperties: false
       properties:
-        id: {type: [string, number, 'null']}
+        id: {type: [string, number]}
         ttl: {$ref: '#/components/schemas/GivenDuration'}
         wait: {anyOf: [{$ref: '#/components/schemas/GivenDuration'}, {type: string, const: forever}]}
         owner: {oneOf: [{$ref: '#/components/schemas/OwnerName'}, {type: 'null'}]}
@@ -2142,7 +2142,7 @@ components:
       type: object
       additionalProperties: false
       properties:
-        id: {type: [string, number, 'null']}
+        id: {type: [string, number]}
         ttl: {$ref: '#/components/schemas/GivenDuration'}
         max_hold: {$ref: '#/components/schemas/GivenDuration'}
         note: {oneOf: [{$ref: '#/components/schemas/Note'}, {type: 'null'}]}
@@ -2156,7 +2156,7 @@ components:
         owner: {oneOf: [{$ref: '#/components/schemas/OwnerName'}, {type: 'null'}]}
         min_hold: {$ref: '#/components/schemas/GivenDuration'}
         force: {$ref: '#/components/schemas/GivenFlag'}
-        id: {type: [string, number, 'null']}
+        id: {type: [string, number]}
         done: {$ref: '#/components/schemas/GivenFlag'}
         keep: {$ref: '#/components/schemas/GivenDuration'}
     ReleaseMany:

@@ -213,6 +213,8 @@ func (in *input) add(name string, value json.Token) {
 		in.fail("invalid_parameter", api.Printable(name), fmt.Sprintf("unknown parameter %+q; this request accepts %s", name, accepted))
 	case nested:
 		in.fail("invalid_parameter", name, name+" must be a string, a number or a boolean")
+	case value == nil && name == "id":
+		in.invalid(name, "is null; a request without an ID is not deduplicated, so set it or omit it")
 	case value == nil:
 		// JSON null is the same as omitting the parameter.
 	case in.has(name):

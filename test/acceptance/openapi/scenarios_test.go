@@ -68,6 +68,7 @@ func checkRuns(c *checker) {
 		200 GET /locks?all=true&prefix=mail@
 		204 DELETE /done/mail?id=42
 		400 invalid_id POST /locks/mail?id=
+		400 invalid_id POST /locks/mail {"id":null}
 		400 invalid_id GET /locks/mail?id=
 		400 invalid_id PATCH /locks/mail?id=
 		400 invalid_id DELETE /locks/mail?id=
