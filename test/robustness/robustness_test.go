@@ -24,8 +24,8 @@ var fixedSeeds = map[string][]uint64{
 	"redlock":  {23, 36, 95, 175, 182, 189},
 	"etcd":     {12, 21, 68, 99, 247, 288},
 
-	"postgres":   {237},
-	"pgbouncer":  {21},
+	"postgres":   {2, 237},
+	"pgbouncer":  {2, 21},
 	"kubernetes": {10309},
 }
 
