@@ -74,7 +74,7 @@ func checkRuns(c *checker) {
 		400 invalid_id DELETE /locks/mail?id=
 		400 invalid_id DELETE /done/mail?id=
 		400 invalid_done DELETE /locks/mail?done=maybe
-		400 invalid_keep DELETE /locks/mail?keep=1h
+		400 invalid_keep DELETE /locks/mail?done=true&keep=soon
 		400 invalid_key DELETE /done/%20
 		414 invalid_key DELETE /done/` + strings.Repeat("k", 513))
 }
