@@ -14,7 +14,7 @@ import (
 
 var (
 	curlOnLock  = regexp.MustCompile(`(?s)curl.*/locks/|/locks/.*curl`)
-	lockPath    = regexp.MustCompile(`/locks/[\w/-]+`)
+	lockPath    = regexp.MustCompile(`/locks/[\w/-]+(\?id=[\w-]+)?`)
 	snippetWork = regexp.MustCompile(`echo "working[^"]*"`)
 	lifetime    = regexp.MustCompile(`\b(max_hold|ttl)=\w+`)
 )
@@ -25,6 +25,12 @@ func TestCurlSnippets(t *testing.T) {
 		for i, block := range findAll(t, page, "(?s)\n```[a-z]*\n(.*?)```\n") {
 			code := block[1]
 			if !curlOnLock.MatchString(code) {
+				continue
+			}
+			if strings.Contains(code, "kubectl exec") { // e2e runs it
+				if !strings.Contains(code, "max_hold=") || strings.Contains(code, "DELETE") {
+					t.Errorf("%s: want a request in a pod to leave its lock to max_hold:\n%s", page, code)
+				}
 				continue
 			}
 
@@ -79,8 +85,21 @@ func (s snippet) takesTurns() {
 	finishFirst()
 	finishSecond()
 	first.WantExit(0)
+	if strings.Contains(s.code, "?id=") {
+		s.wantSkipped(second)
+		return
+	}
 	second.WantExit(0, "working")
 	s.sidecar.Must(201, "POST", lockPath.FindString(s.code), "")
+}
+
+// wantSkipped checks a copy that has waited for a successful run with the same ID.
+func (s snippet) wantSkipped(duplicate *sidecartest.Process) {
+	duplicate.WantExit(0)
+	if output := duplicate.Stdout.String(); strings.Contains(output, "working") {
+		s.t.Errorf("output of the duplicate = %q, want no work", output)
+	}
+	s.sidecar.Must(409, "POST", lockPath.FindString(s.code), "")
 }
 
 func (s snippet) releasesOnlyOwnLock() {
