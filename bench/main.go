@@ -52,7 +52,7 @@ func main() {
 	flag.StringVar(&r.binary, "binary", "", "`path` of the locksidecar binary to measure (default: build the working tree)")
 	flag.StringVar(&r.baseline, "baseline", "", "`path` of a locksidecar binary to compare with; the rows are then "+strings.Join(benchmarkNames(versionBenchmarks), ", "))
 	flag.Parse()
-	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal exits immediately
 	err := r.printTable(ctx, strings.FieldsFunc(*rows, func(c rune) bool { return c == ',' }))
