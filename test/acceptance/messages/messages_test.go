@@ -62,7 +62,7 @@ func TestEachMessageIsHandledOnce(t *testing.T) {
 			t.Fatalf("message %d was handled %d times, want once", id, got)
 		}
 	}
-	t.Logf("Redis uses %d bytes per done record", (usedMemory(t, redis)-before)/messages)
+	t.Logf("Redis uses %d bytes per message, including the queues of the last minute", (usedMemory(t, redis)-before)/messages)
 }
 
 // consume calls handle until the message is done.
