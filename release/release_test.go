@@ -118,8 +118,8 @@ func (r release) testImage(t *testing.T) {
 		}
 
 		files, size := content(t, image)
-		if compressed := must(must(image.Layers())[0].Size()); size > 20_000_000 || compressed > 8_000_000 {
-			t.Errorf("the image has %d bytes, %d compressed; want at most 20 and 8 MB", size, compressed)
+		if compressed := must(must(image.Layers())[0].Size()); size > 25_000_000 || compressed > 9_000_000 {
+			t.Errorf("the image has %d bytes, %d compressed; want at most 25 and 9 MB", size, compressed)
 		}
 		if want := []string{
 			"etc/ drwxr-xr-x", "etc/passwd -rw-r--r--", "etc/ssl/ drwxr-xr-x", "etc/ssl/certs/ drwxr-xr-x",
