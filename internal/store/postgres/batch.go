@@ -15,6 +15,10 @@ import (
 // on one key would fail the calls for other keys. SET TRANSACTION would log a warning.
 const readCommittedSQL = `SET transaction_isolation = 'read committed'`
 
+// lockTimeoutSQL limits a wait for a locked row until the commit. Another sidecar's write ends
+// sooner. An operator's open transaction must not occupy the connections that all keys need.
+const lockTimeoutSQL = `SELECT set_config('lock_timeout', '100ms', true)`
+
 // send runs the calls as one transaction, in one round trip. Separate transactions would need
 // a pipeline, in which a pooler can reassign the server connection too early.
 //
@@ -51,6 +55,8 @@ func (b *backend) queueRead(batch *pgx.Batch, c *call) {
 }
 
 func (b *backend) queueOnlyWrite(batch *pgx.Batch, c *call) {
+	batch.Queue(lockTimeoutSQL)
+
 	w := c.change
 	query := batch.Queue(b.statements.swap, b.prefix, c.key, w.old.Version, w.data, w.keepUntil, w.currentTokens, w.expiries, w.endedTokens, w.channels)
 	query.QueryRow(func(result pgx.Row) error { return result.Scan(&c.now, &c.version, &c.guarded) })

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/store/record"
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
 	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
 )
@@ -133,5 +135,24 @@ func TestChangedOrLockedRowsFailOnlyTheirOwnWrites(t *testing.T) {
 		if written := calls[i].version != 0; written != want {
 			t.Errorf("write %d took effect: %v, want %v", i, written, want)
 		}
+	}
+}
+
+func TestOnlyWriteDoesNotWaitForALockedRow(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
+	p := open(t, newConfig(server.URL()))
+	key := p.acquireMany(1)[0].key
+	old, err := p.backend.Load(request(t), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	administrator := connect(t, server.URL())
+	execute(t, administrator, "BEGIN")
+	execute(t, administrator, "SELECT FROM locksidecar.lock_records WHERE key = $1 FOR UPDATE", string(key))
+
+	if err := p.backend.Delete(request(t), old); !errors.Is(err, record.ErrConflict) {
+		t.Errorf("Delete of a locked row = %v, want a conflict before the timeout", err)
 	}
 }

@@ -69,6 +69,8 @@ func (b *backend) apply(ctx context.Context, c change) (version int64, clock rec
 	failure := b.batcher.do(ctx, write)
 
 	switch {
+	case failure != nil && hasCode(failure, codeLockTimeout):
+		return 0, clock, record.ErrConflict // as for a locked row in a batch
 	case failure != nil:
 		b.writable.Store(false)
 		return 0, clock, failure
