@@ -232,6 +232,20 @@ func TestPreservesPodLevelResources(t *testing.T) {
 	c.checkMutation(t, pod(t, limits, "resources-profile", "burstable"), want)
 }
 
+// The library chart cannot see the pod's resources.
+func TestWarnsAboutLostPodLevelRequests(t *testing.T) {
+	c := installed(t, minimal())
+	const limits = "limits: {cpu: 500m, memory: 512Mi}"
+	for spec, want := range map[string]string{
+		"resources: {" + limits + "}": "requests for cpu and memory, which would have defaulted to its limits; set resources.requests",
+		"resources: {" + limits + "}, containers: [{resources: {requests: {cpu: 50m}}}]": "requests for memory,",
+		"resources: {" + limits + ", requests: {cpu: 500m, memory: 512Mi}}":              "",
+	} {
+		app := withSidecar(t, pod(t, "spec: {"+spec+"}"), minimal())
+		t.Run(spec, func(t *testing.T) { c.apply(t, workloads(app)[0]).checkWarning(t, want) })
+	}
+}
+
 func TestPreservesGuaranteedQoS(t *testing.T) {
 	c := installed(t, minimal())
 	const limits = "{cpu: '1', memory: 1Gi}"

@@ -226,17 +226,45 @@ func TestComponentPutsURLFirst(t *testing.T) {
 	}
 }
 
-// Kustomize cannot make a change depend on the pod's resources, so the chart's policy warns.
-func TestComponentWithPodLevelResources(t *testing.T) {
+// Any request of the sidecar would replace the one that defaults to the pod's limit.
+func TestComponentSharesPodLevelResources(t *testing.T) {
 	c := installed(t, minimal())
-	const limits = "limits: {cpu: 500m, memory: 512Mi}"
-	for spec, want := range map[string]string{
-		"resources: {" + limits + "}": "requests for cpu and memory, which would have defaulted to its limits; set resources.requests",
-		"resources: {" + limits + "}, containers: [{resources: {requests: {cpu: 50m}}}]": "requests for memory,",
-		"resources: {" + limits + ", requests: {cpu: 500m, memory: 512Mi}}":              "",
+	const both = "{cpu: 1, memory: 512Mi}"
+	for podLevel, sidecar := range map[string]string{
+		"{limits: " + both + "}":                          "{}",
+		"{limits: " + both + ", requests: " + both + "}":  "{requests: {cpu: 0, memory: 0}}",
+		"{limits: {memory: 512Mi}, requests: {cpu: 50m}}": "{requests: {cpu: 0}}",
+		"{limits: {cpu: 500m}}":                           "{limits: {memory: 128Mi}, requests: {memory: 24Mi}}",
+		"{requests: {memory: 8Mi}}":                       "{limits: {memory: 128Mi}, requests: {cpu: 10m, memory: 0}}",
 	} {
-		app := manifest(t, workloads(pod(t, "spec: {"+spec+"}"))[0], true, true)
-		built := kustomize(t, map[string]string{"kustomization.yaml": useComponent, "app.yaml": app})
-		t.Run(spec, func(t *testing.T) { c.apply(t, built[0]).checkWarning(t, want) })
+		app := pod(t, "spec: {resources: "+podLevel+"}")
+		for _, bin := range []bool{false, true} {
+			want := withComponent(t, app, bin)
+			for i := range want.InitContainers {
+				want.InitContainers[i].Resources = *pod(t, "spec: {resources: "+sidecar+"}").Spec.Resources
+			}
+
+			for _, workload := range workloads(app) {
+				built := kustomize(t, map[string]string{"kustomization.yaml": useComponent, "app.yaml": manifest(t, workload, true, bin)})[0]
+				if diff := cmp.Diff(want, templateOf(built).Spec, ignoreOrder, cmpopts.EquateEmpty()); diff != "" {
+					t.Fatalf("%T with %s, bin %t (-want +got):\n%s", workload, podLevel, bin, diff)
+				}
+				c.apply(t, built).checkWarning(t, "")
+			}
+		}
+	}
+}
+
+// The component replaces a workload's labels while it reads the pod's resources.
+func TestComponentKeepsLabels(t *testing.T) {
+	const labels = `{locksidecar.io/inject: "true", cpu: fast, tier: "1"}`
+	app := strings.Replace(renderedChart, "name: shop", "name: shop\n  labels: "+labels, 1)
+	built := kustomize(t, map[string]string{"kustomization.yaml": useComponent, "app.yaml": app})[0].(*appsv1.Deployment)
+
+	if diff := cmp.Diff(map[string]string{"locksidecar.io/inject": "true", "cpu": "fast", "tier": "1"}, built.Labels); diff != "" {
+		t.Errorf("labels (-want +got):\n%s", diff)
+	}
+	if got := built.Spec.Template.Spec.InitContainers[0].Resources.Requests.Cpu().String(); got != "10m" {
+		t.Errorf("the sidecar's CPU request = %s, want 10m despite the label cpu", got)
 	}
 }

@@ -12,3 +12,4 @@ transformers:
   - remove-temporary.yaml
   - add-bin.yaml
   - add-sidecar.yaml
+  - share-pod-resources.yaml

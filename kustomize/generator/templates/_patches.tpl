@@ -50,20 +50,28 @@ metadata: {name: any}
 {{ toYaml $patch }}
 {{- end }}
 
-{{/* Transformers that apply .changes to the pod templates of the labelled workloads that match .annotation. */}}
-{{- define "transformers" -}}
-{{- range $path, $kinds := .root.Values.workloads }}
+{{/*
+A transformer for the labelled workloads of .kinds that match .label and .annotation.
+The caller appends the patch.
+*/}}
+{{- define "transformer" }}
 apiVersion: builtin
 kind: PatchTransformer
-metadata: {name: {{ $.name }}-{{ first $kinds | lower }}}
+metadata: {name: {{ lower .name }}}
 target:
   group: apps|batch
-  kind: {{ join "|" $kinds }}
-  labelSelector: locksidecar.io/inject=true
-  {{- with $.annotation }}
+  kind: {{ join "|" .kinds }}
+  labelSelector: locksidecar.io/inject=true{{ with .label }},{{ . }}{{ end }}
+  {{- with .annotation }}
   annotationSelector: {{ . }}
   {{- end }}
 patch: |
+{{- end }}
+
+{{/* Transformers that apply .changes to the pod templates of the labelled workloads that match .annotation. */}}
+{{- define "transformers" -}}
+{{- range $path, $kinds := .root.Values.workloads }}
+{{- include "transformer" (dict "name" (print $.name "-" (first $kinds)) "kinds" $kinds "annotation" $.annotation) }}
   {{- include "patch" (dict "kind" (first $kinds) "path" $path "changes" $.changes) | nindent 2 }}
 ---
 {{- end }}

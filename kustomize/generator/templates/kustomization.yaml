@@ -11,3 +11,4 @@ transformers:
   - remove-temporary.yaml
   - add-bin.yaml
   - add-sidecar.yaml
+  - share-pod-resources.yaml

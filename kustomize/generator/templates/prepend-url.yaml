@@ -3,14 +3,7 @@
 # fill both lists. The next strategic merge patch drops the entry that add-entries.yaml appended.
 {{- $url := include "locksidecar.appEnv" . | fromYamlArray | first }}
 {{- range $path, $kinds := .Values.workloads }}
-apiVersion: builtin
-kind: PatchTransformer
-metadata: {name: prepend-url-{{ first $kinds | lower }}}
-target:
-  group: apps|batch
-  kind: {{ join "|" $kinds }}
-  labelSelector: locksidecar.io/inject=true
-patch: |
+{{- include "transformer" (dict "name" (print "prepend-url-" (first $kinds)) "kinds" $kinds) }}
   {{- range list "containers" "initContainers" }}
   {{- $list := printf "/%s/spec/%s" (replace "." "/" $path) . }}
   {{- range until (int $.Values.containersWithURLFirst) }}
