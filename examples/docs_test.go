@@ -16,7 +16,7 @@ import (
 var pages = []string{"README.md", "docs/using.md", "docs/recipes.md", "docs/http-clients.md", "docs/jobs.md"}
 
 // TestDocumentedCode runs every code block that names its language. Only addresses
-// and the path of the binary are replaced, and imports are added. Blocks that run
+// and the path of the binary are replaced, and Java and Go get imports. Blocks that run
 // indefinitely, or need root, Docker or a cluster, name no language.
 func TestDocumentedCode(t *testing.T) {
 	for _, page := range pages {
@@ -141,17 +141,16 @@ func runProgram(t *testing.T, sidecar *sidecartest.Process, language, code strin
 	start(t, sidecar, command...).WantExit(0, "working")
 }
 
-// These programs supply the imports and the application's code to a block.
+// These programs supply the application's code to a block.
 const (
-	pythonProgram = `import sys, locksidecar
+	pythonProgram = `import sys
 order = customer = 42
 def save(order, token): print("working", token)
 def export(customer): print("working")
 def do_one_step(): print("working"); sys.exit()
 %s`
 
-	nodeProgram = `import { Client } from 'locksidecar';
-const order = 42;
+	nodeProgram = `const order = 42;
 const save = async (order, token) => console.log('working', token);
 %s`
 
