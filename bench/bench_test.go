@@ -33,19 +33,13 @@ func TestStatistics(t *testing.T) {
 	}
 }
 
-func TestTargetUsesRoundedValue(t *testing.T) {
-	for _, f := range []struct {
-		target string
-		value  float64
-		want   string
-	}{
-		{"≤ 1.1 ×", 1.104, "| 1.10 × |  | yes |\n"},
-		{"≤ 1.1 ×", 1.106, "| 1.11 × |  | no |\n"},
-		{"≥ 2 ×", 1.994, "| 1.99 × |  | no |\n"},
-		{"≥ 2 ×", 1.996, "| 2.00 × |  | yes |\n"},
+func TestTableRow(t *testing.T) {
+	for want, row := range map[string]result{
+		"| Cycle | 1.11 × (2ms) | peer: 1.8ms |\n": {"Cycle", "×", 1.106, "2ms", "peer: 1.8ms"},
+		"| Lost | 0 locks |  |\n":                  {name: "Lost", unit: "locks"},
 	} {
-		if got := (result{target: f.target, value: f.value}).String(); !strings.HasSuffix(got, f.want) {
-			t.Errorf("table row = %q, want the suffix %q", got, f.want)
+		if got := row.String(); got != want {
+			t.Errorf("table row = %q, want %q", got, want)
 		}
 	}
 }

@@ -40,10 +40,10 @@ func burst(r *runner) (results []result) {
 		}
 
 		results = append(results, result{
-			name: store.name + ", 2,000 waiters arrive together: refused", target: "≤ 0 waiters",
+			name: store.name + ", 2,000 waiters arrive together: refused", unit: "waiters",
 			value: float64(failed), detail: fmt.Sprint("of ", waiters),
 		}, result{
-			name: store.name + ", 2,000 waiters arrive together: other locks lost", target: "≤ 0 locks",
+			name: store.name + ", 2,000 waiters arrive together: other locks lost", unit: "locks",
 			value: float64(otherLocks - sidecar.heldLocks()), detail: fmt.Sprint("of ", otherLocks),
 		})
 		r.stopAll()

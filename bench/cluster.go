@@ -68,13 +68,13 @@ func hungShard(r *runner) []result {
 	hung := max(slices.IndexFunc(masters, subscribed), 0)
 	during := r.handoversBeside(d, hung, "hung-", func() { check(masters[hung].cmd.Process.Signal(syscall.SIGSTOP)) })
 
-	row := func(name, target string, p int) result {
+	row := func(name string, p int) result {
 		times := comparison{[]float64{percentile(during, p)}, []float64{percentile(usual, p)}}
-		return times.result(name, target, "no shard hangs", seconds)
+		return times.result(name, "no shard hangs", seconds)
 	}
 	return []result{
-		row("Cluster, handover on a healthy shard while another hangs, p50", "≤ 2 ×", 50),
-		row("The same, slowest handover", "×", 100),
+		row("Cluster, handover on a healthy shard while another hangs, p50", 50),
+		row("The same, slowest handover", 100),
 	}
 }
 

@@ -152,9 +152,9 @@ func contention(r *runner) []result {
 		return c.rate()
 	}, r.rateOf(alone))
 	return []result{
-		p.result("Throughput, 32 workers on one key, 4 sidecars", "≥ 0.85 ×", "one worker", rate),
-		{name: "Fairness among 32 workers: highest / lowest cycle count", target: "≤ 1.1 ×", value: median(imbalance)},
-		{name: "Tail latency among 32 workers: p99 / mean cycle time", target: "×", value: median(tail)},
+		p.result("Throughput, 32 workers on one key, 4 sidecars", "one worker", rate),
+		{name: "Fairness among 32 workers: highest / lowest cycle count", unit: "×", value: median(imbalance)},
+		{name: "Tail latency among 32 workers: p99 / mean cycle time", unit: "×", value: median(tail)},
 	}
 }
 
@@ -167,7 +167,7 @@ func handover(r *runner) []result {
 		s := r.runContended(store, workers, hold)
 		p50 = append(p50, 1e3*percentile(handoverTimes(s.cycles), 50))
 	}
-	return []result{{name: "Handover among 200 workers, p50", target: "ms", value: median(p50)}}
+	return []result{{name: "Handover among 200 workers, p50", unit: "ms", value: median(p50)}}
 }
 
 func redisCPU(r *runner) (results []result) {
@@ -184,7 +184,7 @@ func redisCPU(r *runner) (results []result) {
 	for _, n := range []int{2, 32, 1000} {
 		key := fmt.Sprintf("cpu-%d", n)
 		p := r.compare(3, cost(store, r.contendingWorkers(sidecars, key, n)), cost(baseline, r.contendingWorkers(handlers, key, n)))
-		results = append(results, p.result(fmt.Sprintf("Redis CPU per handover among %d workers", n), "≤ 1.5 ×", "rueidislock behind HTTP", seconds))
+		results = append(results, p.result(fmt.Sprintf("Redis CPU per handover among %d workers", n), "rueidislock behind HTTP", seconds))
 	}
 	return results
 }
@@ -204,7 +204,7 @@ func waiting(r *runner) []result {
 	calls := r.redisUsage(store).since(before).scripts / time.Since(start).Seconds()
 
 	r.awaitWaiters(sidecars, 1000) // check that all are still waiting
-	return []result{{name: "1,000 waiters on one held key, 4 sidecars: Redis script calls", target: "≤ 5 /s", value: calls}}
+	return []result{{name: "1,000 waiters on one held key, 4 sidecars: Redis script calls", unit: "/s", value: calls}}
 }
 
 // startWaiting sends acquire requests for a held lock. They wait until the benchmark ends.

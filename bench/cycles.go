@@ -59,13 +59,13 @@ func (r *runner) startWithBareHandler(n int) (subject, bare []worker) {
 func latency(r *runner) []result {
 	subject, bare := r.startWithBareHandler(1)
 	p := r.compare(9, r.p50Of(subject), r.p50Of(bare))
-	return []result{p.result("Acquire and release, one client, p50", "≤ 1.1 ×", "bare handler", seconds)}
+	return []result{p.result("Acquire and release, one client, p50", "bare handler", seconds)}
 }
 
 func throughput(r *runner) []result {
 	subject, bare := r.startWithBareHandler(64)
 	p := r.compare(9, r.rateOf(subject), r.rateOf(bare))
-	return []result{p.result("Throughput, 64 clients on separate keys", "≥ 1.3 ×", "bare handler", rate)}
+	return []result{p.result("Throughput, 64 clients on separate keys", "bare handler", rate)}
 }
 
 // redlockSettings disable the restart guard, which would block new servers for a minute.
@@ -92,10 +92,10 @@ func redlock(r *runner) []result {
 		p50 = append(p50, 1e3*percentile(handoverTimes(r.runContended(stores[0], contenders, hold).cycles), 50))
 	}
 	return []result{
-		one.result("Redlock (3 servers), one client, p50", "≤ 1.1 ×", "redsync behind HTTP", seconds),
-		oneInProcess.result("The same, against the library inside the client", "×", "redsync", seconds),
-		many.result("Redlock (3 servers), throughput, 64 clients on separate keys", "≥ 1.5 ×", "redsync behind HTTP", rate),
-		manyInProcess.result("The same, against the library inside the client", "×", "redsync", rate),
-		{name: "Redlock (3 servers), handover among 32 workers, p50", target: "ms", value: median(p50)},
+		one.result("Redlock (3 servers), one client, p50", "redsync behind HTTP", seconds),
+		oneInProcess.result("The same, against the library inside the client", "redsync", seconds),
+		many.result("Redlock (3 servers), throughput, 64 clients on separate keys", "redsync behind HTTP", rate),
+		manyInProcess.result("The same, against the library inside the client", "redsync", rate),
+		{name: "Redlock (3 servers), handover among 32 workers, p50", unit: "ms", value: median(p50)},
 	}
 }

@@ -47,10 +47,10 @@ func distant(r *runner) (results []result) {
 	for _, s := range stores {
 		requested := s.requested.Load()
 		results = append(results, result{
-			name: s.name + " 200 ms away: held locks lost", target: "≤ 0 locks",
+			name: s.name + " 200 ms away: held locks lost", unit: "locks",
 			value: float64(locks - s.sidecar.heldLocks()), detail: fmt.Sprint("of ", locks),
 		}, result{
-			name: s.name + " 200 ms away: free locks granted", target: "≥ 99 %",
+			name: s.name + " 200 ms away: free locks granted", unit: "%",
 			value: 100 * float64(s.granted.Load()) / float64(requested), detail: fmt.Sprint("of ", requested),
 		})
 	}

@@ -61,8 +61,8 @@ func etcd(r *runner) []result {
 
 	contended := r.compare(5, handover(r.contendingWorkers(sidecars, "line", 32)), handover(r.contendingWorkers(handlers, "line", 32)))
 	return []result{
-		one.result("etcd (3 members), one client, p50", "≤ 1.5 ×", "concurrency.Mutex behind HTTP", seconds),
-		contended.result("etcd, handover among 32 workers, p50", "≤ 1.5 ×", "concurrency.Mutex behind HTTP", seconds),
+		one.result("etcd (3 members), one client, p50", "concurrency.Mutex behind HTTP", seconds),
+		contended.result("etcd, handover among 32 workers, p50", "concurrency.Mutex behind HTTP", seconds),
 	}
 }
 
@@ -82,8 +82,8 @@ func etcdHeld(r *runner) []result {
 	time.Sleep(r.heldTTL()) // every lock is renewed or lost by then
 
 	return []result{
-		{name: "etcd, 10,000 locks held, TTL 30 s: sidecar CPU", target: "≤ 10 % of a core", value: percent},
-		{name: "etcd, 10,000 locks held: writes", target: "/s", value: writes},
-		{name: "etcd, 10,000 locks held: lost after the leader is killed", target: "≤ 0 locks", value: float64(locks - sidecar.heldLocks())},
+		{name: "etcd, 10,000 locks held, TTL 30 s: sidecar CPU", unit: "% of a core", value: percent},
+		{name: "etcd, 10,000 locks held: writes", unit: "/s", value: writes},
+		{name: "etcd, 10,000 locks held: lost after the leader is killed", unit: "locks", value: float64(locks - sidecar.heldLocks())},
 	}
 }

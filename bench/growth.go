@@ -93,7 +93,7 @@ func growthResults(store string, small, large *trial) []result {
 	row := func(measure, format string, smallValue, largeValue float64) result {
 		return result{
 			name:     fmt.Sprintf("%s, %d %s of one key: store %s", store, large.clients, large.name, measure),
-			target:   "≤ 12 ×",
+			unit:     "×",
 			value:    largeValue / smallValue,
 			detail:   fmt.Sprintf(format, largeValue),
 			baseline: fmt.Sprintf("%d %s: "+format, small.clients, small.name, smallValue),

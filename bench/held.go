@@ -109,13 +109,13 @@ func held(r *runner) []result {
 	base := r.measureHolding(r.scaled(manyLocks))
 	tenfold := r.measureHolding(r.scaled(10 * manyLocks))
 	growth := func(name, format string, tenfold, base float64) result {
-		return result{name, "≤ 12 ×", tenfold / base, fmt.Sprintf(format, tenfold), "10,000 locks: " + fmt.Sprintf(format, base)}
+		return result{name, "×", tenfold / base, fmt.Sprintf(format, tenfold), "10,000 locks: " + fmt.Sprintf(format, base)}
 	}
 
 	return []result{
-		{name: "10,000 locks held, TTL 30 s: sidecar CPU", target: "≤ 2 % of a core", value: base.sidecarCPU},
-		{name: "10,000 locks held: Redis CPU", target: "% of a core", value: base.redisCPU},
-		{name: "10,000 locks held: longest renewal delay", target: "ms", value: 1e3 * base.renewalDelay.Seconds()},
+		{name: "10,000 locks held, TTL 30 s: sidecar CPU", unit: "% of a core", value: base.sidecarCPU},
+		{name: "10,000 locks held: Redis CPU", unit: "% of a core", value: base.redisCPU},
+		{name: "10,000 locks held: longest renewal delay", unit: "ms", value: 1e3 * base.renewalDelay.Seconds()},
 		growth("100,000 locks held: sidecar CPU", "%.1f %% of a core", tenfold.sidecarCPU, base.sidecarCPU),
 		growth("100,000 locks held: anonymous memory", "%.0f MiB", tenfold.memoryMiB, base.memoryMiB),
 	}
@@ -150,7 +150,7 @@ func sigterm(r *runner) []result {
 
 		r.stopAll()
 	}
-	return []result{{name: "SIGTERM with 10,000 locks held: time to release all after LOCKSIDECAR_SHUTDOWN_GRACE", target: "≤ 500 ms", value: median(durations)}}
+	return []result{{name: "SIGTERM with 10,000 locks held: time to release all after LOCKSIDECAR_SHUTDOWN_GRACE", unit: "ms", value: median(durations)}}
 }
 
 func killed(r *runner) []result {
@@ -161,7 +161,7 @@ func killed(r *runner) []result {
 		durations = append(durations, r.killHolder(sidecars, next))
 	}
 	return []result{{
-		name: "Handover after a bound lock's client is killed, p99", target: "≤ 20 ms",
+		name: "Handover after a bound lock's client is killed, p99", unit: "ms",
 		value: 1e3 * percentile(durations, 99), detail: "p50 " + seconds(percentile(durations, 50)),
 	}}
 }

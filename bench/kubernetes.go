@@ -55,10 +55,10 @@ func kubernetes(r *runner) []result {
 
 	const baseline = "client-go's leader election"
 	return []result{
-		handover.result("Kubernetes, handover among 3 pods, p50", "≤ 0.05 ×", baseline, seconds),
-		load.result("Kubernetes, API requests for a holder and 2 waiters", "≤ 0.7 ×", baseline, perMinute),
-		{name: "Kubernetes, API requests of an idle sidecar", target: "/min", value: idleRequests() / kubernetesPods},
-		{name: "Kubernetes, anonymous memory, idle", target: "≤ 6 MiB", value: anonymous, detail: fmt.Sprintf("RSS %.2f MiB", rss)},
+		handover.result("Kubernetes, handover among 3 pods, p50", baseline, seconds),
+		load.result("Kubernetes, API requests for a holder and 2 waiters", baseline, perMinute),
+		{name: "Kubernetes, API requests of an idle sidecar", unit: "/min", value: idleRequests() / kubernetesPods},
+		{name: "Kubernetes, anonymous memory, idle", unit: "MiB", value: anonymous, detail: fmt.Sprintf("RSS %.2f MiB", rss)},
 	}
 }
 

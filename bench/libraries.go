@@ -25,8 +25,8 @@ func libraries(r *runner) []result {
 	inGo := r.compare(7, r.p50Of([]worker{library}), r.p50Of([]worker{raw}))
 	inPython := r.compare(5, r.pythonP50(url, "library"), r.pythonP50(url, "raw"))
 	return []result{
-		inGo.result("Go client, acquire and release, p50", "≤ 2 ×", "POST and DELETE with net/http", seconds),
-		inPython.result("Python client, acquire and release, p50", "≤ 2 ×", "POST and DELETE with http.client", seconds),
+		inGo.result("Go client, acquire and release, p50", "POST and DELETE with net/http", seconds),
+		inPython.result("Python client, acquire and release, p50", "POST and DELETE with http.client", seconds),
 	}
 }
 

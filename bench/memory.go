@@ -40,10 +40,10 @@ func memory(r *runner) []result {
 	}
 
 	row := func(name string, samples []float64) result {
-		return result{name: name, target: "≤ 30 KiB", value: median(samples), detail: fmt.Sprintf("peak %.0f KiB", slices.Max(samples))}
+		return result{name: name, unit: "KiB", value: median(samples), detail: fmt.Sprintf("peak %.0f KiB", slices.Max(samples))}
 	}
 	return []result{
-		{name: "Anonymous memory, idle", target: "≤ 6 MiB", value: idle, detail: fmt.Sprintf("RSS %.2f MiB", rss)},
+		{name: "Anonymous memory, idle", unit: "MiB", value: idle, detail: fmt.Sprintf("RSS %.2f MiB", rss)},
 		row("Anonymous memory per waiter, with 2,000", perClient[waiters]),
 		row("Anonymous memory per bound lock, with 2,000", perClient[bound]),
 	}

@@ -19,8 +19,8 @@ func postgres(r *runner) []result {
 
 	idle, rss := sidecars[1].memoryMiB() // it has been idle during the comparison
 	return []result{
-		one.result("PostgreSQL, one client, p50", "≤ 1.5 ×", "INSERT and DELETE behind HTTP", seconds),
-		{name: "PostgreSQL, anonymous memory, idle", target: "≤ 6 MiB", value: idle, detail: fmt.Sprintf("RSS %.2f MiB", rss)},
+		one.result("PostgreSQL, one client, p50", "INSERT and DELETE behind HTTP", seconds),
+		{name: "PostgreSQL, anonymous memory, idle", unit: "MiB", value: idle, detail: fmt.Sprintf("RSS %.2f MiB", rss)},
 	}
 }
 

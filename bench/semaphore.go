@@ -22,7 +22,7 @@ func semaphore(r *runner) []result {
 		}
 		percent = append(percent, 100*mean/permits)
 	}
-	return []result{{name: "Semaphore of 8, 64 workers, 20 ms of work: permits in use", target: "≥ 90 % of the time", value: median(percent)}}
+	return []result{{name: "Semaphore of 8, 64 workers, 20 ms of work: permits in use", unit: "% of the time", value: median(percent)}}
 }
 
 // permitUse returns the mean and the highest number of holders between the first and the

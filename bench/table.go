@@ -8,38 +8,26 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
 
-const tableHead = "| Measurement | Target | Result | Baseline | Target met |\n|---|---|---|---|---|\n"
+const tableHead = "| Measurement | Result | Baseline |\n|---|---|---|\n"
 
 // result is one row of the table.
 type result struct {
 	name             string
-	target           string // such as "≤ 20 ms", or only the unit if there is no target
+	unit             string
 	value            float64
 	detail, baseline string // absolute values, shown next to the result
 }
 
 func (f result) String() string {
-	shown := fmt.Sprintf("%.2f", f.value)
 	if f.detail != "" {
 		f.detail = " (" + f.detail + ")"
 	}
-	if !strings.ContainsAny(f.target, "≤≥") {
-		return fmt.Sprintf("| %s |  | %s %s%s | %s |  |\n", f.name, shown, f.target, f.detail, f.baseline)
-	}
-
-	target := strings.SplitN(f.target, " ", 3)
-	limit := must(strconv.ParseFloat(target[1], 64))
-	value := must(strconv.ParseFloat(shown, 64)) // compare the value as it is printed
-	met := "no"
-	if target[0] == "≤" && value <= limit || target[0] == "≥" && value >= limit {
-		met = "yes"
-	}
-	return fmt.Sprintf("| %s | %s | %s %s%s | %s | %s |\n", f.name, f.target, shown, target[2], f.detail, f.baseline, met)
+	value := strings.TrimSuffix(fmt.Sprintf("%.2f", f.value), ".00")
+	return fmt.Sprintf("| %s | %s %s%s | %s |\n", f.name, value, f.unit, f.detail, f.baseline)
 }
 
 // comparison holds the measurements of locksidecar and a baseline, one per round.
@@ -57,8 +45,8 @@ func (p comparison) ratios() []float64 {
 	return ratios
 }
 
-func (p comparison) result(name, target, baseline string, format func(float64) string) result {
-	return result{name, target, p.ratio(), format(median(p.subject)), baseline + ": " + format(median(p.baseline))}
+func (p comparison) result(name, baseline string, format func(float64) string) result {
+	return result{name, "×", p.ratio(), format(median(p.subject)), baseline + ": " + format(median(p.baseline))}
 }
 
 func seconds(v float64) string { return time.Duration(v * 1e9).Round(time.Microsecond).String() }
