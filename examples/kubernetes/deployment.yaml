@@ -1,5 +1,6 @@
 # Leader election: one replica leads while the other waits. If the leader loses
 # its lock, exec stops the command. The container then restarts and waits again.
+# With Leases as the store, add --ttl 2m; see docs/kubernetes-store.md#outages-and-ttl.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -17,7 +18,7 @@ spec:
       containers:
         - name: app
           image: curlimages/curl:8.17.0 # replace with your image
-          command: [/opt/locksidecar/locksidecar, exec, --ttl, 10s, --note, leader, leader/shop, --]
+          command: [/opt/locksidecar/locksidecar, exec, --note, leader, leader/shop, --]
           args:
             - sh
             - -c

@@ -48,7 +48,7 @@ spec:
       containers:
         - name: app
           image: curlimages/curl:8.17.0 # replace with your image
-          command: [/opt/locksidecar/locksidecar, exec, --ttl, 10s, --background-wait, 0s, leader/primary, --]
+          command: [/opt/locksidecar/locksidecar, exec, --background-wait, 0s, leader/primary, --]
           args:
             - sh
             - -ec

@@ -28,7 +28,7 @@ spec:
       containers:
         - name: app
           image: curlimages/curl:8.17.0 # replace with your image
-          command: [/opt/locksidecar/locksidecar, exec, --ttl, 10s, shard/$(POD_NAME), --]
+          command: [/opt/locksidecar/locksidecar, exec, shard/$(POD_NAME), --]
           args:
             - sh
             - -c
