@@ -15,9 +15,9 @@ func devCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "dev",
 		Short: "Run a sidecar with in-memory locks, for development",
-		Long: `Run a sidecar that keeps its locks in memory and needs no Redis or etcd. The locks
-are not shared with other sidecars, so do not use it in production. It ignores the
-Redis and etcd settings and LOCKSIDECAR_STATE_DIR.`,
+		Long: `Run a sidecar that keeps its locks in memory and needs no store. The locks are
+not shared with other sidecars, so do not use it in production. It ignores the
+settings of all stores, and LOCKSIDECAR_STATE_DIR.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return runServe(config.Dev) },
 	}

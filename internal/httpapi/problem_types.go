@@ -200,7 +200,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store did not confirm the lock in time",
 		detail:  "the lock was not granted, and the sidecar is undoing the attempt; retry the request",
-		docs:    "The key may appear held until the attempt is undone.",
+		docs:    "The key may appear held until the attempt is undone. Check the store's [latency](operations.md#high-latency-networks).",
 		matches: is(locker.ErrAcquireUnresolved),
 	},
 	{
@@ -244,6 +244,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store is recovering from possible data loss",
 		detail:  "no locks are granted until LOCKSIDECAR_REDIS_RESTART_GUARD has elapsed; retry later, or increase the wait parameter",
+		docs:    "This is normal for a new or restarted Redis.",
 		matches: hasReason(store.ReasonRecovering),
 	},
 	{
@@ -251,6 +252,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "no quorum of the store's servers",
 		detail:  "retry, and check that a majority of the servers is reachable",
+		docs:    "`locksidecar_store_node_up` shows which are.",
 		matches: hasReason(store.ReasonNoQuorum),
 	},
 	{
@@ -273,7 +275,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store is unavailable",
 		detail:  "retry later; the sidecar's log has the cause",
-		docs:    "The store is unreachable, too slow, loading its data or failing over.",
+		docs:    "The store is unreachable, too slow, loading its data or failing over. Check the address, network policies, and that both sides agree on TLS.",
 		matches: hasType[*store.Error],
 	},
 
@@ -443,13 +445,13 @@ var problemTypes = []problemType{
 		code:   "queued",
 		status: http.StatusConflict,
 		title:  "the lock is free, but other clients are queued for it",
-		docs:   "Only version 0.1.0 returns this. Set `wait` to join the queue.",
+		docs:   "Only [older sidecars](operations.md#upgrading) return this. Set `wait` to join the queue.",
 	},
 	{
 		code:   "invalid_request",
 		status: http.StatusBadRequest,
 		title:  "ambiguous HTTP message framing",
-		docs:   "Only versions up to 0.2.0 return this.",
+		docs:   "Only [older sidecars](operations.md#upgrading) return this.",
 	},
 
 	internalError,
