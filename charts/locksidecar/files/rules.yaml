@@ -8,7 +8,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} lost a lock (cause: {{ $labels.cause }})"
-          description: Two clients may have worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/operations.md explains the causes.
+          description: Two clients may have worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/api.md#lost-locks explains the causes.
       # Three groups of pods must share their locks: those of one store of a release, those that
       # get their settings from one namespace, and those of one workload. The PodMonitor adds the
       # locksidecar_ labels. locksidecar_io_store is the store's name and a hash of its values.
