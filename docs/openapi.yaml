@@ -1436,8 +1436,8 @@ paths:
       operationId: getReady
       summary: Readiness probe
       description: >-
-        Checks whether the sidecar can grant locks. If the store hangs, the response can take as long as the store
-        timeout. Warnings follow the first line and do not fail the probe.
+        Checks whether the sidecar can grant locks. The response takes at most 800 ms, even if the store hangs.
+        Warnings follow the first line and do not fail the probe.
       tags: [admin]
       security: []
       responses:
@@ -1534,7 +1534,7 @@ components:
       name: Lock-Waits-Forever
       in: header
       description: >-
-        Set by a client that retries whenever `wait` times out, as `locksidecar exec` does. The status page then shows
+        Set by a client that retries whenever `wait` times out. The status page then shows
         no timeout. It does not change how long this request waits.
       schema: {type: boolean, default: false}
     Owner:
@@ -2556,7 +2556,9 @@ components:
       properties:
         key: {$ref: '#/components/schemas/Key'}
         state:
-          description: '`unknown` means that the store is unavailable, or that the key is not a lock'
+          description: >-
+            `unknown` means that the store is unavailable, that a failed Redlock server has the deciding vote, or that
+            the key is not a lock
           enum: [held, free, min_hold, broken, unknown]
         holders:
           description: Ordered by fencing token. Empty unless the state is `held`

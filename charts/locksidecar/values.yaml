@@ -21,7 +21,7 @@ commonLabels: {}
 injector:
   # -- Install the MutatingAdmissionPolicy. If you disable it, add the sidecar with the library chart `locksidecar-lib`.
   enabled: true
-  # -- API version of the policy: `v1` (Kubernetes 1.36 or later) or `v1beta1` (1.34 and 1.35, with a feature gate).
+  # -- API version of the policy: `v1` (Kubernetes 1.36 or later) or `v1beta1` (1.34 and 1.35, if the cluster enables it).
   apiVersion: v1
   # -- Label selector for the namespaces in which the sidecar is injected. Empty selects all namespaces.
   namespaceSelector: {}

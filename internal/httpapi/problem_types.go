@@ -118,7 +118,7 @@ var problemTypes = []problemType{
 		status:  http.StatusUnprocessableEntity,
 		title:   "the store has a value at this key that is not a lock",
 		detail:  "the value has the wrong data type or no TTL; use another key, or delete the value from the store",
-		docs:    "locksidecar never modifies such a value.",
+		docs:    "A record in an unknown format has the same effect. locksidecar never modifies such a value.",
 		matches: is(store.ErrKeyConflict),
 	},
 	{
@@ -252,7 +252,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "no quorum of the store's servers",
 		detail:  "retry, and check that a majority of the servers is reachable",
-		docs:    "`locksidecar_store_node_up` shows which are.",
+		docs:    "On Redlock, `locksidecar_store_node_up` shows which are.",
 		matches: hasReason(store.ReasonNoQuorum),
 	},
 	{
@@ -275,7 +275,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store is unavailable",
 		detail:  "retry later; the sidecar's log has the cause",
-		docs:    "The store is unreachable, too slow, loading its data or failing over. Check the address, network policies, and that both sides agree on TLS.",
+		docs:    "The store is unreachable, too slow, loading its data, failing over or past a [limit](kubernetes-store.md#limits). Check the address, network policies, and that both sides agree on TLS.",
 		matches: hasType[*store.Error],
 	},
 

@@ -1,7 +1,7 @@
 -- The files of this directory precede every script. This one names the common arguments.
 -- Apart from that, they only define functions.
 --
--- Data layout (format 3), where P is the key prefix and L = P<key>:
+-- Data layout (format 4), where P is the key prefix and L = P<key>:
 --
 --   KEYS[1] L              string with a TTL: the token of the exclusive holder, a
 --                          tombstone, or GROUP_MARKER
