@@ -25,7 +25,7 @@ injector:
   apiVersion: v1
   # -- Label selector for the namespaces in which the sidecar is injected. Empty selects all namespaces.
   namespaceSelector: {}
-  # -- Allow the first installation as a dependency of another chart that sets `enabled`. Set it only if that release has no labelled workloads, because Helm creates them before the policy.
+  # -- Allow the first installation as a dependency of another chart that sets `enabled`. Set it only if that release has no labelled workloads.
   allowAsDependency: false
 
 # Rejects labelled pods that have no sidecar or have invalid annotations.
@@ -59,7 +59,7 @@ store:
     passwordKey: ""
     # -- Key of a second URL in `store.postgres.existingSecret`, which bypasses a connection pooler for `LISTEN`. Empty uses the first.
     listenURLKey: ""
-    # -- Name of a Secret with TLS files, which is mounted at `/etc/locksidecar/tls`. Name the files in the URL: `sslmode=verify-full&sslrootcert=/etc/locksidecar/tls/ca.crt`.
+    # -- Name of a Secret with TLS files, which is mounted at `/etc/locksidecar/tls`. The URL must name the files.
     tlsSecret: ""
     # -- Schema of the lock tables. Defaults to `locksidecar`.
     schema: ""
@@ -68,13 +68,13 @@ store:
 redis:
   # -- Topology: `single`, `sentinel`, `cluster`, `redlock` (independent Redis servers) or `etcd`. With `etcd`, the address, credential and TLS values under `redis` apply to etcd.
   mode: single
-  # -- **Required** for Redis and etcd. Addresses of the Redis server, the Sentinels, some Cluster nodes, all Redlock servers or all etcd members. The application's pods must be able to reach them. Example: `[redis.redis.svc:6379]`.
+  # -- **Required** for Redis and etcd. Addresses of the Redis server, the Sentinels, some Cluster nodes, all Redlock servers or all etcd members. Example: `[redis.redis.svc:6379]`.
   addresses: []
   # -- Redis database number.
   db: 0
   # -- Number of replicas that must acknowledge a lock before it is granted.
   minReplicas: 0
-  # -- How long Redis grants no new locks after it may have lost data, for example `30s`. Lost locks expire during this time, which prevents two holders. It is also the maximum TTL. Empty means off, or `60s` with `redlock`.
+  # -- How long Redis grants no new locks after it may have lost data, for example `30s`. It is also the maximum TTL. Empty means off, or `60s` with `redlock`.
   restartGuard: ""
   # -- Name of the Secret with the store's credentials. It must exist **in every namespace** that has labelled pods. Annotation: `locksidecar.io/redis-secret`.
   existingSecret: ""
@@ -102,15 +102,15 @@ redis:
     keyKey: ""
     # -- Host name to verify in the server's certificate. Defaults to the host in the address. With `cluster` or `sentinel`, any host in `redis.addresses` is then accepted too.
     serverName: ""
-    # -- Verify only that the CA in `redis.tls.existingSecret` has signed the server's certificate, and not its host name. Use it for a certificate without subjectAltName.
+    # -- Verify only that the CA in `redis.tls.existingSecret` has signed the server's certificate, and not its host name.
     verifyCAOnly: false
 
-# -- Additional stores, by name. Each has the keys of `store` and `redis`. It inherits the values that apply to it, except `store.type`. A pod or namespace selects one with the annotation `locksidecar.io/store`. Example: `{orders: {addresses: [redis.orders.svc:6379]}}`.
+# -- Additional stores, by name. See docs/kubernetes.md#multiple-stores. Example: `{orders: {addresses: [redis.orders.svc:6379]}}`.
 stores: {}
 
 # Lock settings and defaults.
 locks:
-  # -- Prefix for every key in the store. Sidecars with different prefixes do not share locks. Use `lock:$(POD_NAMESPACE):` to give each namespace its own locks. Annotation: `locksidecar.io/key-prefix`.
+  # -- Prefix for every key in the store. It may contain `$(POD_NAMESPACE)`. Annotation: `locksidecar.io/key-prefix`.
   keyPrefix: "lock:"
   # -- TTL of a lock that is acquired without `ttl`. Annotation: `locksidecar.io/ttl`.
   ttl: 30s
@@ -119,14 +119,14 @@ locks:
   # -- Lock keys for which the sidecar exports per-key metrics.
   metricKeys: []
   state:
-    # -- Record held locks in a memory-backed `emptyDir`, so that the sidecar recovers them after a crash. Otherwise they expire after their TTL. With this volume, `kubectl drain` needs `--delete-emptydir-data`.
+    # -- Record held locks in a memory-backed `emptyDir`, so that the sidecar recovers them after a crash. With this volume, `kubectl drain` needs `--delete-emptydir-data`.
     enabled: false
     # -- Size limit of the state volume. Its contents count towards the sidecar's memory limit.
     sizeLimit: 16Mi
 
 # What happens to held locks when the pod terminates.
 termination:
-  # -- Shutdown mode. `drop` releases all locks. `guarded` releases the locks whose clients have disconnected, and lets the others expire. `release` waits for the application to release its locks. Defaults to `guarded`. Annotation: `locksidecar.io/shutdown-mode`.
+  # -- Shutdown mode: `drop`, `guarded` or `release`; see docs/operations.md#shutdown. Defaults to `guarded`. Annotation: `locksidecar.io/shutdown-mode`.
   mode: ""
   # -- How long the sidecar waits for its clients at shutdown. Defaults to `1500ms`, which is also the maximum for `drop` and `guarded`.
   grace: ""
@@ -152,7 +152,7 @@ probes:
   startup:
     # -- Start the application only after the sidecar is listening.
     enabled: true
-    # -- Also wait until the store is available.
+    # -- Also wait until the store is available, whatever its type.
     waitForRedis: false
     # -- Seconds between probes.
     periodSeconds: 1
@@ -192,12 +192,12 @@ resources:
     requests: {cpu: 100m, memory: 64Mi}
     limits: {cpu: 100m, memory: 64Mi}
 
-# -- Overrides for fields of the sidecar's security context, which otherwise meets the restricted Pod Security Standard. On OpenShift, set `runAsUser` and `runAsGroup` to `""`, which omits them.
+# -- Overrides for fields of the sidecar's security context, which otherwise meets the restricted Pod Security Standard. `""` omits `runAsUser` or `runAsGroup`, as OpenShift requires.
 securityContext:
   runAsUser: 65532
   runAsGroup: 65532
 
-# -- Volume that provides the binary to pods with the annotation `locksidecar.io/bin`: `emptyDir`, or `image` (Kubernetes 1.35 or later). An image volume needs no init container and does not block `kubectl drain`.
+# -- Volume that provides the binary to pods with the annotation `locksidecar.io/bin`: `emptyDir`, or `image` (Kubernetes 1.35 or later, with a container runtime that supports image volumes). An image volume needs no init container and does not block `kubectl drain`.
 binVolume: emptyDir
 
 # Monitoring. PodMonitor and PrometheusRule need the Prometheus Operator's CRDs.

@@ -25,11 +25,12 @@ LOCKSIDECAR_POSTGRES_URL=postgres://app@db/shop locksidecar
 ~~~
 
 The variables are read once, at startup. If any is invalid, locksidecar lists all errors and exits with code 2. A
-setting of a store other than the selected one is an error.
+setting of a store other than the selected one is an error. To change the store, database, schema, Lease namespace or key
+prefix, [stop all workers first](operations.md#move-to-another-store).
 
 ## Value syntax
 
-- A duration needs a unit: ~1500ms~, ~30s~, ~2h~, ~1d~.
+- A duration needs a unit: ~1500ms~, ~30s~, ~2h~, ~1d~. The maximum is ~8760h~.
 - A boolean is ~true~, ~1~, ~yes~ or ~on~, or ~false~, ~0~, ~no~ or ~off~.
 - A number with a leading zero, such as ~010~, is rejected because it could mean 8 or 10.
 - List items are separated by commas or line breaks.
@@ -40,12 +41,12 @@ setting of a store other than the selected one is an error.
 
 ## Secret files
 
-- A file named by a ~_FILE~ setting must exist at startup. It is read again when needed, so a mounted Secret can be
-  rotated without a restart. Its content is never logged.
+- A file named by a ~_FILE~ setting must exist at startup. It is read again for every new connection or
+  authentication, so a mounted Secret can be rotated without a restart. Its content is never logged.
 - Files may be UTF-8, or UTF-16 with a byte order mark. Trailing line breaks and blank lines are ignored.
 - The API token file must be plain ASCII, because applications read it too. Quotes count as part of the token and cause
   a warning.
-- Give each credential only once: in its variable, in its ~_FILE~, or in the URL in ~LOCKSIDECAR_REDIS_ADDRS~.
+- Give each credential only once: preferably in its ~_FILE~, otherwise in its variable or in the URL in ~LOCKSIDECAR_REDIS_ADDRS~.
 `
 
 const namesSection = `
@@ -63,8 +64,7 @@ without its prefix. If that variable belongs to your application, set the prefix
 const devSection = `
 ## ~locksidecar dev~
 
-~locksidecar dev~ keeps locks in memory. It ignores the settings of all stores and
-~LOCKSIDECAR_STATE_DIR~, with a warning. These defaults differ:
+[~dev~](commands.md#locksidecar-dev) warns about the settings that it ignores. These defaults differ:
 
 `
 
@@ -75,6 +75,9 @@ These commands connect to the store with the same settings. They print configura
 errors if they fail. Setting ~LOCKSIDECAR_LOG_LEVEL=error~ explicitly hides the warnings. These defaults differ:
 
 `
+
+// statedAbove matches the rules that the introduction, the value syntax or the column of defaults states.
+var statedAbove = regexp.MustCompile(`^is required|required with LOCKSIDECAR_STORE|with Redis or Sentinel settings|must not have quotes`)
 
 // configPage returns the content of docs/config.md.
 func configPage() string {
@@ -88,7 +91,9 @@ func configPage() string {
 
 	page.WriteString("\n## Rules\n\n")
 	for _, r := range l.rules() {
-		fmt.Fprintf(&page, "- %s.\n", markUp(r.variables[0].name+" "+r.message))
+		if !statedAbove.MatchString(r.message) {
+			fmt.Fprintf(&page, "- %s.\n", markUp(r.variables[0].name+" "+r.message))
+		}
 	}
 
 	var safety []string
@@ -119,8 +124,12 @@ func settingRow(v *variable) string {
 	defaultText = cmp.Or(v.tag.Get("docdefault"), defaultText)
 
 	description := markUp(v.tag.Get("desc"))
-	if lowest := v.tag.Get("min"); lowest != "" {
-		description += fmt.Sprintf(" Range: %s to %s.", lowest, v.tag.Get("max"))
+	switch lowest, highest := v.tag.Get("min"), v.tag.Get("max"); {
+	case lowest == "":
+	case highest != "8760h": // the maximum under "Value syntax"
+		description += fmt.Sprintf(" Range: %s to %s.", lowest, highest)
+	case lowest != "0s":
+		description += fmt.Sprintf(" At least %s.", lowest)
 	}
 	if mode := v.tag.Get("mode"); mode != "" {
 		description += " Only in " + mode + " mode."
