@@ -71,7 +71,7 @@ func (r *row) Range() string {
 	return fmt.Sprint(r.Handovers[0])
 }
 
-// writeHandoverPage writes docs/handover.md if E2E_HANDOVER is set.
+// writeHandoverPage writes handover.md if E2E_HANDOVER is set.
 func writeHandoverPage() error {
 	if os.Getenv("E2E_HANDOVER") == "" || sharedCluster.client == nil {
 		return nil
@@ -90,5 +90,5 @@ func writeHandoverPage() error {
 	if err := page.Execute(&out, &measured); err != nil {
 		return err
 	}
-	return os.WriteFile("../docs/handover.md", out.Bytes(), 0o644)
+	return os.WriteFile("handover.md", out.Bytes(), 0o644)
 }
