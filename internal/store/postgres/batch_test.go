@@ -156,3 +156,65 @@ func TestOnlyWriteDoesNotWaitForALockedRow(t *testing.T) {
 		t.Errorf("Delete of a locked row = %v, want a conflict before the timeout", err)
 	}
 }
+
+func TestLockedGrantsFailOnlyTheirOwnWrites(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
+	p := open(t, newConfig(server.URL()))
+	p.awaitReady()
+	administrator := connect(t, server.URL())
+	execute(t, administrator, "BEGIN")
+
+	const (
+		deleteGrant = "DELETE FROM locksidecar.lock_grants WHERE fencing_token = $1"
+		shareGrant  = "SELECT FROM locksidecar.lock_grants WHERE fencing_token = $1 FOR SHARE"
+		guardGrant  = "SELECT locksidecar.check(key, $1, prefix) FROM locksidecar.lock_grants WHERE fencing_token = $1"
+	)
+	keep := func(*change) {}
+	renew := func(c *change) { c.expiries[0] = c.expiries[0].Add(time.Second) }
+	release := func(c *change) {
+		c.endedTokens = c.currentTokens
+		c.currentTokens = []int64{}
+		c.expiries = []time.Time{}
+	}
+	cases := []struct {
+		key         store.Key
+		lock        string
+		edit        func(*change)
+		wantWritten bool
+	}{
+		{"renew a deleted grant", deleteGrant, renew, false},
+		{"release a deleted grant", deleteGrant, release, false},
+		{"keep a deleted grant", deleteGrant, keep, true},
+		{"renew a locked grant", shareGrant, renew, false},
+		{"renew a guarded grant", guardGrant, renew, true},
+		{"release a guarded grant", guardGrant, release, true},
+	}
+
+	var calls []*call
+	for _, tc := range cases {
+		g := p.acquire(store.ClaimSpec{Key: tc.key})
+		execute(t, administrator, tc.lock, int64(g.fence))
+		old, err := p.backend.Load(request(t), tc.key)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		c := newChange(old)
+		c.data = new(string(record.Encode(&old.Record)))
+		c.currentTokens = []int64{int64(g.fence)}
+		c.expiries = []time.Time{time.UnixMicro(old.Holders[0].Until.Latest)}
+		tc.edit(&c)
+		calls = append(calls, &call{key: string(tc.key), change: &c})
+	}
+
+	err := p.backend.pool.run(request(t), func(conn *pgx.Conn) error { return p.backend.send(request(t), conn, calls) })
+	if err != nil {
+		t.Fatalf("a batch with locked grants = %v, want nil", err)
+	}
+	for i, tc := range cases {
+		if written := calls[i].version != 0; written != tc.wantWritten {
+			t.Errorf("%s: the write took effect: %v, want %v", tc.key, written, tc.wantWritten)
+		}
+	}
+}

@@ -25,14 +25,26 @@ func newStatements(s schema) statements {
 			FROM {{schema}}.lock_swap($1, $2, $3, $4, $5, $6, $7, $8, $9)`),
 
 		// A row that another transaction has locked must not delay the other writes. It gets
-		// the version -1, which is a conflict.
+		// the version -1, which is a conflict. That applies to the record, and to the grants
+		// whose expiry the write changes. A guard does not conflict with FOR NO KEY UPDATE.
 		swapAll: s.expand(`SELECT ` + clockSQL + `, coalesce(new_version, 0), guarded_tokens
 			FROM unnest($2::text[], $3::bigint[], $4::text[], $5::timestamptz[], $6::text[], $7::text[], $8::text[], $9::text[])
 				WITH ORDINALITY AS w (key, version, record, keep_until, current_tokens, expiries, ended_tokens, channels, n),
 			{{schema}}.lock_swap($1, w.key,
-				CASE WHEN w.version = 0 THEN 0 ELSE coalesce((
-					SELECT r.version FROM {{schema}}.lock_records AS r
-					WHERE r.prefix = $1 AND r.key = w.key AND r.version = w.version FOR UPDATE SKIP LOCKED), -1) END,
+				CASE
+					WHEN w.version = 0 THEN 0
+					WHEN NOT EXISTS (
+						SELECT FROM {{schema}}.lock_records AS r
+						WHERE r.prefix = $1 AND r.key = w.key AND r.version = w.version FOR UPDATE SKIP LOCKED) THEN -1
+					WHEN EXISTS (
+						SELECT FROM (
+							SELECT g.fencing_token, g.expires_at FROM {{schema}}.lock_grants AS g WHERE g.prefix = $1 AND g.key = w.key
+							EXCEPT SELECT * FROM unnest(w.current_tokens::bigint[], w.expiries::timestamptz[])) AS changed
+						WHERE NOT EXISTS (
+							SELECT FROM {{schema}}.lock_grants AS g
+							WHERE g.prefix = $1 AND g.key = w.key AND g.fencing_token = changed.fencing_token FOR NO KEY UPDATE SKIP LOCKED)) THEN -1
+					ELSE w.version
+				END,
 				w.record, w.keep_until, w.current_tokens::bigint[], w.expiries::timestamptz[], w.ended_tokens::bigint[], w.channels::text[])
 			ORDER BY w.n`),
 
