@@ -15,9 +15,16 @@ import (
 // on one key would fail the calls for other keys. SET TRANSACTION would log a warning.
 const readCommittedSQL = `SET transaction_isolation = 'read committed'`
 
-// lockTimeoutSQL limits a wait for a locked row until the commit. Another sidecar's write ends
-// sooner. An operator's open transaction must not occupy the connections that all keys need.
-const lockTimeoutSQL = `SELECT set_config('lock_timeout', '100ms', true)`
+// Settings for writes. They last until the commit.
+const (
+	// lockTimeoutSQL limits a wait for a locked row. Another sidecar's write ends sooner. An
+	// operator's open transaction must not occupy the connections that all keys need.
+	lockTimeoutSQL = `set_config('lock_timeout', '100ms', true)`
+
+	// genericPlansSQL makes lock_swap reuse its plans. PostgreSQL would otherwise plan its
+	// INSERT into lock_grants for every grant and renewal, which takes longer than running it.
+	genericPlansSQL = `set_config('plan_cache_mode', 'force_generic_plan', true)`
+)
 
 // send runs the calls as one transaction, in one round trip. Separate transactions would need
 // a pipeline, in which a pooler can reassign the server connection too early.
@@ -55,7 +62,7 @@ func (b *backend) queueRead(batch *pgx.Batch, c *call) {
 }
 
 func (b *backend) queueOnlyWrite(batch *pgx.Batch, c *call) {
-	batch.Queue(lockTimeoutSQL)
+	batch.Queue(`SELECT ` + genericPlansSQL + `, ` + lockTimeoutSQL)
 
 	w := c.change
 	query := batch.Queue(b.statements.swap, b.prefix, c.key, w.old.Version, w.data, w.keepUntil, w.currentTokens, w.expiries, w.endedTokens, w.channels)
@@ -66,6 +73,7 @@ func (b *backend) queueOnlyWrite(batch *pgx.Batch, c *call) {
 func (b *backend) queueWrites(batch *pgx.Batch, writes []*call) {
 	slices.SortStableFunc(writes, func(a, b *call) int { return strings.Compare(a.key, b.key) })
 
+	batch.Queue(`SELECT ` + genericPlansSQL)
 	query := batch.Queue(b.statements.swapAll, b.prefix,
 		column(writes, func(c *change) string { return string(c.old.Key) }),
 		column(writes, func(c *change) int64 { return c.old.Version }),

@@ -218,3 +218,24 @@ func TestLockedGrantsFailOnlyTheirOwnWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestSwapReusesItsPlans(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t, "shared_preload_libraries=pg_stat_statements", "autovacuum=off",
+		"pg_stat_statements.track=all", "pg_stat_statements.track_planning=on")
+	server.Exec("CREATE EXTENSION pg_stat_statements")
+	p := open(t, newConfig(server.URL()+"&pool_max_conns=1"))
+	grants := p.acquireMany(20)
+
+	for name, write := range map[string]func(){
+		"a single write": grants[0].renew,
+		"a batch":        func() { renewTogether(t, grants) },
+	} {
+		server.Exec("SELECT pg_stat_statements_reset()")
+		write()
+		const plansSQL = "SELECT sum(plans) FROM pg_stat_statements WHERE NOT toplevel AND query LIKE 'INSERT%lock_grants%'"
+		if got := server.Exec(plansSQL); got != "0" {
+			t.Errorf("%s planned the INSERT of a grant %q times, want 0", name, got)
+		}
+	}
+}
