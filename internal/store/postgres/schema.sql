@@ -16,7 +16,8 @@ BEGIN
   INSERT INTO {{schema}}.lock_schema VALUES ({{version}});
 
   -- One row per key, with its holders and waiters. Only keep_hour is indexed, so that most
-  -- updates change no index.
+  -- updates change no index. With the prefix in that index, the planner would use it to find
+  -- a key while its statistics describe an almost empty table.
   CREATE TABLE {{schema}}.lock_records (
     prefix     text COLLATE "C",
     key        text COLLATE "C",
@@ -26,7 +27,7 @@ BEGIN
     keep_hour  timestamptz NOT NULL,
     PRIMARY KEY (prefix, key)
   ) WITH (fillfactor = 70);
-  CREATE INDEX ON {{schema}}.lock_records (prefix, keep_hour);
+  CREATE INDEX ON {{schema}}.lock_records (keep_hour);
 
   -- One row per grant. A guard locks it FOR KEY SHARE, which prevents its deletion but not
   -- its renewal.

@@ -3,6 +3,7 @@ package postgres
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -131,4 +132,25 @@ func TestSchema(t *testing.T) {
 			t.Errorf("Scan with a malformed cursor = %v, want ErrInvalidCursor", err)
 		}
 	})
+}
+
+// An idle installation's statistics describe an almost empty table, for which any index is cheap.
+func TestLookupsStayCheapAfterAnalyzingAnEmptyTable(t *testing.T) {
+	t.Parallel()
+	const locks = 300
+	server := postgrestest.Start(t, "autovacuum=off")
+	p := open(t, newConfig(server.URL()))
+	p.acquire(store.ClaimSpec{Key: "first"})
+	server.Exec("VACUUM ANALYZE locksidecar.lock_records")
+	for _, g := range p.acquireMany(locks) {
+		g.release(0)
+	}
+
+	// A session reports its statistics when it ends.
+	server.Exec(`SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
+		WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()`)
+	rowsRead, err := strconv.Atoi(server.Exec(`SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relname = 'lock_records'`))
+	if err != nil || rowsRead < locks || rowsRead > 10*locks {
+		t.Errorf("%d locks read %d index entries (error %v), want 1 to 10 each", locks, rowsRead, err)
+	}
 }
