@@ -24,6 +24,10 @@ const (
 	// genericPlansSQL makes lock_swap reuse its plans. PostgreSQL would otherwise plan its
 	// INSERT into lock_grants for every grant and renewal, which takes longer than running it.
 	genericPlansSQL = `set_config('plan_cache_mode', 'force_generic_plan', true)`
+
+	// useIndexesSQL does for a batch's own lookups what lock_swap does for itself. The tables
+	// change much faster than their statistics, which can make a scan look cheaper.
+	useIndexesSQL = `set_config('enable_seqscan', 'off', true)`
 )
 
 // send runs the calls as one transaction, in one round trip. Separate transactions would need
@@ -73,7 +77,7 @@ func (b *backend) queueOnlyWrite(batch *pgx.Batch, c *call) {
 func (b *backend) queueWrites(batch *pgx.Batch, writes []*call) {
 	slices.SortStableFunc(writes, func(a, b *call) int { return strings.Compare(a.key, b.key) })
 
-	batch.Queue(`SELECT ` + genericPlansSQL)
+	batch.Queue(`SELECT ` + genericPlansSQL + `, ` + useIndexesSQL)
 	query := batch.Queue(b.statements.swapAll, b.prefix,
 		column(writes, func(c *change) string { return string(c.old.Key) }),
 		column(writes, func(c *change) int64 { return c.old.Version }),

@@ -146,11 +146,37 @@ func TestLookupsStayCheapAfterAnalyzingAnEmptyTable(t *testing.T) {
 		g.release(0)
 	}
 
-	// A session reports its statistics when it ends.
+	got := finalStatistic(t, server, "SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relname = 'lock_records'")
+	if got < locks || got > 10*locks {
+		t.Errorf("%d locks read %d index entries, want 1 to 10 each", locks, got)
+	}
+}
+
+// By these statistics, every key matches all grants, so an index looks useless.
+func TestBatchesStayCheapAfterAnalyzingOneSharedLock(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t, "autovacuum=off")
+	p := open(t, newConfig(server.URL()))
+	for range 100 {
+		p.acquire(store.ClaimSpec{Key: "shared", Limit: 100})
+	}
+	server.Exec("ANALYZE locksidecar.lock_grants")
+	renewTogether(t, p.acquireMany(100))
+
+	if got := finalStatistic(t, server, "SELECT seq_tup_read FROM pg_stat_user_tables WHERE relname = 'lock_grants'"); got != 0 {
+		t.Errorf("sequential scans read %d grants, want 0", got)
+	}
+}
+
+// finalStatistic ends all sessions, so that they report their statistics, and queries a number.
+func finalStatistic(t *testing.T, server *postgrestest.Server, sql string) int {
+	t.Helper()
 	server.Exec(`SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
 		WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()`)
-	rowsRead, err := strconv.Atoi(server.Exec(`SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relname = 'lock_records'`))
-	if err != nil || rowsRead < locks || rowsRead > 10*locks {
-		t.Errorf("%d locks read %d index entries (error %v), want 1 to 10 each", locks, rowsRead, err)
+
+	number, err := strconv.Atoi(server.Exec(sql))
+	if err != nil {
+		t.Fatal(err)
 	}
+	return number
 }
