@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { getEventListeners } from 'node:events';
 import test from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as pollSockets, setTimeout as sleep } from 'node:timers/promises';
 
 import { Client, InvalidRequestError, LockLostError } from '../../../../clients/node/index.js';
 
@@ -16,7 +16,8 @@ function blockEventLoop(seconds) {
 test('renewals count even if the event loop was blocked for longer than the TTL', async () => {
   await locks.withLock('renewed', { ttlMs: 6000 }, async (lock) => {
     blockEventLoop(6);
-    await sleep(10); // lets the overdue timer run
+    await sleep(1); // lets the overdue timer run
+    await pollSockets(); // held counts only the renewals that the client has read
     assert.equal(lock.held, true);
     blockEventLoop(6);
   });
