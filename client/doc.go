@@ -26,10 +26,4 @@
 //
 // Use [errors.Is] with [ErrHeld], [ErrLost], [ErrUnavailable] and [ErrInvalid]. An [*Error]
 // has the sidecar's code and detail.
-//
-// # The HTTP API
-//
-// [Client.Call] and [Client.Bind] send single requests, for the routes and parameters that
-// have no method here. They do not retry, and they leave it to the caller to stop its work
-// in time.
 package client

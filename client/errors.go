@@ -115,7 +115,7 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 		return context.Cause(ctx)
 	}
 
-	opErr, ok := errors.AsType[*net.OpError](err)
+	opErr, ok := asType[*net.OpError](err)
 	dialFailed := ok && opErr.Op == "dial"
 	return &UnreachableError{URL: c.url, Sent: !dialFailed, Err: err}
 }
@@ -129,7 +129,7 @@ func (e *tokenError) Is(target error) bool { return target == ErrUnavailable }
 
 // Code returns the code of the [*Error] that err wraps, or "".
 func Code(err error) string {
-	if refused, ok := errors.AsType[*Error](err); ok {
+	if refused, ok := asType[*Error](err); ok {
 		return refused.Code
 	}
 	return ""
@@ -138,10 +138,16 @@ func Code(err error) string {
 // Temporary reports whether err is an outage that may end by itself: the sidecar did not
 // respond, or responded with 429 or 503.
 func Temporary(err error) bool {
-	if refused, ok := errors.AsType[*Error](err); ok {
+	if refused, ok := asType[*Error](err); ok {
 		return refused.Status == http.StatusServiceUnavailable || refused.Status == http.StatusTooManyRequests
 	}
 
-	_, unreachable := errors.AsType[*UnreachableError](err)
+	_, unreachable := asType[*UnreachableError](err)
 	return unreachable || errors.Is(err, ErrStreamEnded)
+}
+
+// asType is errors.AsType, which needs Go 1.26.
+func asType[E error](err error) (target E, ok bool) {
+	ok = errors.As(err, &target)
+	return target, ok
 }

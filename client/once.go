@@ -75,7 +75,7 @@ func (l *Lock) record(params url.Values) error {
 	var unanswered error
 	for {
 		err := l.sendRelease(params)
-		refused, _ := errors.AsType[*Error](err)
+		refused, _ := asType[*Error](err)
 		switch {
 		case err == nil:
 			return nil

@@ -42,7 +42,14 @@ type Event struct {
 // Bind sends one acquire request with bind=connection, and adds header to it if that is not
 // nil. The lock is held until the stream is closed or this process exits. ctx applies only
 // until Bind returns.
+//
+// Deprecated: Bind leaves it to the caller to stop its work in time. Use [Client.Acquire].
+// Bind keeps working.
 func (c *Client) Bind(ctx context.Context, key string, params url.Values, header http.Header) (*Stream, error) {
+	return c.bind(ctx, key, params, header)
+}
+
+func (c *Client) bind(ctx context.Context, key string, params url.Values, header http.Header) (*Stream, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}

@@ -13,7 +13,12 @@ import (
 	"testing"
 )
 
-const module = "github.com/locksidecar/locksidecar"
+const (
+	module = "github.com/locksidecar/locksidecar"
+
+	// singleModuleCommit is version 0.4.0.
+	singleModuleCommit = "62c2864"
+)
 
 // testInstall installs the binary and each client outside the checkout, and takes a lock with it.
 func (r release) testInstall(t *testing.T) {
@@ -51,29 +56,54 @@ func (r release) installGo(u user) {
 	u.run("go", "install", module+"/cmd/locksidecar@latest")
 	r.useBinary(u, filepath.Join(u.dir, "locksidecar"))
 
-	u.run("go", "mod", "init", "example.com/app")
+	r.addGoClient(u)
+	r.upgradeGoClient(u)
+}
+
+// addGoClient adds the client to an application that is written for an older Go.
+func (r release) addGoClient(u user) {
+	const before = "module example.com/app\n\ngo 1.23\n"
+	u.writeFile("go.mod", before)
 	u.run("go", "get", module+"/client@latest")
+	if got, want := u.run("cat", "go.mod"), before+"\nrequire "+module+"/client "+r.tag(); !strings.HasPrefix(got, want) || strings.Count(got, "\n") != 5 {
+		u.Errorf("go.mod after go get:\n%s\nwant only one more requirement:\n%s", got, want)
+	}
+
 	u.run("go", "build", "-o", "app", ".")
 	u.takeLock("./app")
-	if info := u.run("go", "version", "-m", "app"); strings.Count(info, "\tdep\t") != 1 {
-		u.Errorf("the application has the dependencies\n%s\nwant only %s", info, module)
+}
+
+// upgradeGoClient follows docs/operations.md with a program for version 0.4.0, whose client
+// was a package of the root module.
+func (r release) upgradeGoClient(u user) {
+	u.dir = u.TempDir()
+	u.writeFile("go.mod", "module example.com/worker\n\ngo 1.26.0\n")
+	u.writeFile("main.go", run(u.T, "git", "-c", "safe.directory=*", "show", singleModuleCommit+":examples/go/worker/main.go"))
+	u.run("go", "get", module+"/client@v0.4.0")
+	u.takeLock("go", "run", ".", "before-upgrade", "1")
+
+	u.run("go", "get", module+"@none", module+"/client@latest")
+	if got, want := u.run("go", "list", "-m", "all"), "example.com/worker\n"+module+"/client "+r.tag()+"\n"; got != want {
+		u.Errorf("modules after the upgrade:\n%s\nwant:\n%s", got, want)
 	}
+	u.takeLock("go", "run", ".", "after-upgrade", "1")
 }
 
 // goEnvironment makes the go command fetch this module from a local git repository that
-// has the release's tag, and other modules from the module cache. It uses a cache of its
+// has the release's tags, and other modules from the module cache. It uses a cache of its
 // own, so that the real one never has a release that was not published.
 func (r release) goEnvironment(t *testing.T) []string {
 	repository := t.TempDir()
 	run(t, "sh", "-ec", `cd ..
-		git -c safe.directory="$PWD" archive HEAD | tar -x --no-same-owner -C "$1"
 		go mod download
+		git -c safe.directory='*' bundle create --quiet "$1/source.bundle" HEAD
 		cd "$1"
 		export GIT_CONFIG_GLOBAL=/dev/null
-		git init --quiet
-		git add --all
-		git -c user.name=test -c user.email=test@example.com commit --quiet --message release
-		git tag "$2"`, "sh", repository, r.tag())
+		git init --quiet --bare --initial-branch=main
+		git fetch --quiet source.bundle HEAD:refs/heads/main
+		git tag v0.4.0 "$3"
+		git tag "$2" main
+		git tag "client/$2" main`, "sh", repository, r.tag(), singleModuleCommit)
 
 	return []string{
 		"GIT_ALLOW_PROTOCOL=file",
@@ -129,6 +159,13 @@ func (u user) run(command string, args ...string) string {
 		u.Fatalf("%s %q: %v\n%s", command, args, err, out)
 	}
 	return string(out)
+}
+
+func (u user) writeFile(name, content string) {
+	u.Helper()
+	if err := os.WriteFile(filepath.Join(u.dir, name), []byte(content), 0o644); err != nil {
+		u.Fatal(err)
+	}
 }
 
 // takeLock runs a program that prints the fencing token of its lock.

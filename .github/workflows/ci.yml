@@ -39,7 +39,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
-      contents: write # to create the release
+      contents: write # to create the release and the Go client's tag
       packages: write # to push the image and the charts
     steps:
       - uses: actions/checkout@v5
@@ -62,6 +62,8 @@ jobs:
           for chart in dist/locksidecar{,-lib}-"${GITHUB_REF_NAME#v}".tgz; do
             helm push "$chart" "oci://ghcr.io/$GITHUB_REPOSITORY_OWNER/charts"
           done
+      - name: tag the Go client's module
+        run: git push origin "HEAD:refs/tags/client/$GITHUB_REF_NAME"
       - name: publish the release
         env:
           GH_TOKEN: ${{ secrets.GITHUB_TOKEN }}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/locksidecar/locksidecar/client"
+	"github.com/locksidecar/locksidecar/internal/cli"
 )
 
 func TestUsageErrors(t *testing.T) {
@@ -62,7 +62,7 @@ func TestEveryProblemHasAnExitCode(t *testing.T) {
 
 	got := make(map[int][]string)
 	for _, match := range regexp.MustCompile(`<a id="([a-z_]+)">`).FindAllSubmatch(page, -1) {
-		code := exitCode(fmt.Errorf("wrapped: %w", &client.Error{Code: string(match[1])}))
+		code := exitCode(fmt.Errorf("wrapped: %w", &cli.Problem{Code: string(match[1])}))
 		got[code] = append(got[code], string(match[1]))
 	}
 	if len(got) != 4 || len(got[exitUnavailable]) == 0 {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/locksidecar/locksidecar/client"
+	"github.com/locksidecar/locksidecar/internal/cli"
 )
 
 func TestFetchAllPages(t *testing.T) {
@@ -38,7 +38,7 @@ func TestFetchAllPages(t *testing.T) {
 			_, _ = io.WriteString(w, page)
 		}))
 		t.Cleanup(server.Close)
-		sidecar, err := client.New(client.Config{URL: server.URL})
+		sidecar, err := cli.NewClient(server.URL, "")
 		if err != nil {
 			t.Fatal(err)
 		}

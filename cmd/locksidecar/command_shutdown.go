@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/locksidecar/locksidecar/client"
+	"github.com/locksidecar/locksidecar/internal/cli"
 )
 
 func drainCommand() *cobra.Command {
@@ -36,7 +36,7 @@ on clusters without native sidecars.`,
 
 // postTo implements a command that sends one POST request without parameters.
 func postTo(path string) clientFunc {
-	return func(ctx context.Context, _ *cobra.Command, sidecar *client.Client, _ []string) error {
+	return func(ctx context.Context, _ *cobra.Command, sidecar *cli.Client, _ []string) error {
 		_, err := sidecar.Call(ctx, http.MethodPost, path, nil, nil)
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -35,7 +34,7 @@ func keyWithID(cmd *cobra.Command, key string) (string, error) {
 }
 
 // latestRunTable describes the key's latest successful run. It is empty if none was found.
-func latestRunTable(ctx context.Context, sidecar *client.Client, key store.Key) cli.Table {
+func latestRunTable(ctx context.Context, sidecar *cli.Client, key store.Key) cli.Table {
 	latest, complete := findLatestRun(ctx, sidecar, key)
 	if latest == nil {
 		return nil
@@ -55,7 +54,7 @@ func latestRunTable(ctx context.Context, sidecar *client.Client, key store.Key) 
 }
 
 // findLatestRun returns the key's done record whose run began last, or nil.
-func findLatestRun(ctx context.Context, sidecar *client.Client, key store.Key) (latest *api.StoredLock, complete bool) {
+func findLatestRun(ctx context.Context, sidecar *cli.Client, key store.Key) (latest *api.StoredLock, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, latestRunScanTime)
 	defer cancel()
 

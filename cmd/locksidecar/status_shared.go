@@ -7,14 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
 )
 
 // printSeveralGrants is status for a key of which the sidecar has several grants. It fails
 // if any of them is lost, because that may be the caller's.
-func printSeveralGrants(ctx context.Context, cmd *cobra.Command, sidecar *client.Client, key string) error {
+func printSeveralGrants(ctx context.Context, cmd *cobra.Command, sidecar *cli.Client, key string) error {
 	var holders api.Holders
 	if _, err := sidecar.Call(ctx, http.MethodGet, "/holders/"+key, nil, &holders); err != nil {
 		return err

@@ -2,15 +2,11 @@ package sidecar
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/locksidecar/locksidecar/client"
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
@@ -68,21 +64,9 @@ func (h *hiddenErrors) add(cause string) {
 	}
 }
 
-// appendTo adds one line to err for each cause that it does not mention yet.
-func (h *hiddenErrors) appendTo(err error) error {
+func (h *hiddenErrors) list() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
-	// The causes replace the API's advice, which refers to a sidecar's log.
-	refused, _ := errors.AsType[*client.Error](err)
-	if refused != nil && refused.Status == http.StatusServiceUnavailable && len(h.causes) > 0 {
-		err = &StoreError{Err: errors.New(refused.Title)}
-	}
-
-	for _, cause := range h.causes {
-		if !strings.Contains(err.Error(), cause) {
-			err = fmt.Errorf("%w\n  cause: %s", err, cause)
-		}
-	}
-	return err
+	return slices.Clone(h.causes)
 }

@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/base/duration"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+const (
+	// ResponseTimeout is how long a command waits for the sidecar, in addition to any
+	// requested wait. One API call can involve several store requests.
+	ResponseTimeout = 5 * store.MaxRequestTimeout
+
+	// maxResponseBytes bounds memory use if the server is not a sidecar. It is about six
+	// times the size of a list of 10,000 locks.
+	maxResponseBytes = 64 << 20
+)
+
+var errUnexpectedJSON = errors.New("the server is not a locksidecar: it did not return the expected JSON")
+
+// Response is a successful response.
+type Response struct {
+	Status int
+	Body   json.RawMessage
+}
+
+// Call sends one request. The path is not percent-encoded: "/locks/" + key works for any
+// key. If result is not nil, Call decodes the body into it.
+//
+// Call has no timeout of its own. If ctx ends first, the error is the context's cause, and
+// the sidecar may still have executed the request.
+func (c *Client) Call(ctx context.Context, method, path string, params url.Values, result any) (Response, error) {
+	response, err := c.send(ctx, c.calls, method, path, params, http.Header{"Accept": {"application/json"}})
+	if err != nil {
+		return Response{}, err
+	}
+
+	body, err := c.readBody(ctx, response)
+	if err != nil {
+		return Response{}, err
+	}
+	if result != nil && json.Unmarshal(body, result) != nil {
+		return Response{}, c.unreachable(ctx, errUnexpectedJSON)
+	}
+	return Response{Status: response.StatusCode, Body: body}, nil
+}
+
+// WithTimeout returns a context whose expiry is reported as an [*UnreachableError].
+func (c *Client) WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, timeout, c.timeoutError(timeout))
+}
+
+func (c *Client) timeoutError(timeout time.Duration) error {
+	return &UnreachableError{URL: c.url, Sent: true, Err: fmt.Errorf("timed out after %s", duration.Format(timeout))}
+}
+
+// send returns a successful response as soon as its header has arrived.
+func (c *Client) send(ctx context.Context, via *http.Transport, method, path string, params url.Values, header http.Header) (*http.Response, error) {
+	// A query string preserves invalid UTF-8 for the sidecar to reject. JSON encoding would
+	// silently replace it.
+	target := url.URL{Scheme: "http", Host: c.host, Path: path, RawPath: escapeKey(path), RawQuery: params.Encode()}
+	request, err := http.NewRequestWithContext(ctx, method, target.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	request.Header = header
+	if err := c.authorize(request); err != nil {
+		return nil, err
+	}
+
+	response, err := via.RoundTrip(request)
+	if err != nil {
+		return nil, c.unreachable(ctx, err)
+	}
+	if response.StatusCode >= 200 && response.StatusCode <= 299 {
+		return response, nil
+	}
+
+	body, err := c.readBody(ctx, response)
+	if err != nil {
+		return nil, err
+	}
+	return nil, newProblem(response, body)
+}
+
+func (c *Client) authorize(request *http.Request) error {
+	if c.token == nil {
+		return nil
+	}
+
+	token, err := c.token()
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUnreadableToken, err)
+	}
+	if strings.ContainsFunc(token, isForbiddenInHeader) {
+		return fmt.Errorf("%w: it contains a control character", errUnreadableToken)
+	}
+	request.Header.Set("Authorization", "Bearer "+token)
+	return nil
+}
+
+func isForbiddenInHeader(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }
+
+// escapeKey percent-encodes the key in a path such as /locks/KEY, including its slashes.
+func escapeKey(path string) string {
+	route, key, ok := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	if !ok {
+		return path
+	}
+	return "/" + route + "/" + url.PathEscape(key)
+}
+
+// readBody reads and closes a response's body. Closing it with unread data would reset the
+// connection, and the sidecar would stop renewing the lock.
+func (c *Client) readBody(ctx context.Context, response *http.Response) ([]byte, error) {
+	defer response.Body.Close()
+
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	if err != nil {
+		return nil, c.unreachable(ctx, err)
+	}
+	return body, nil
+}

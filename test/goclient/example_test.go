@@ -1,0 +1,1 @@
+../../client/example_test.go
