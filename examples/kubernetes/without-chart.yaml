@@ -16,7 +16,7 @@ spec:
       terminationGracePeriodSeconds: 30
       initContainers:
         - name: locksidecar
-          image: ghcr.io/locksidecar/locksidecar:0.4.0
+          image: ghcr.io/locksidecar/locksidecar:0.5.0
           imagePullPolicy: IfNotPresent
           restartPolicy: Always # a native sidecar: it starts first and stops last
           env:
@@ -56,7 +56,7 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
         # Copies the binary to a volume that the application mounts.
         - name: locksidecar-bin
-          image: ghcr.io/locksidecar/locksidecar:0.4.0
+          image: ghcr.io/locksidecar/locksidecar:0.5.0
           imagePullPolicy: IfNotPresent
           args: [install, /opt/locksidecar]
           resources:
