@@ -55,11 +55,11 @@ func (v *variable) store() string {
 	case v.forRedis():
 		return storeRedis
 	case v.forEtcd():
-		return ModeEtcd
+		return KindEtcd
 	case strings.HasPrefix(v.name, Prefix+"KUBERNETES_"):
-		return ModeKubernetes
+		return KindKubernetes
 	case strings.HasPrefix(v.name, Prefix+"POSTGRES_"):
-		return ModePostgres
+		return KindPostgres
 	default:
 		return ""
 	}
