@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/retry"
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
@@ -24,12 +25,10 @@ func (m *Monitor) RequireSafe(ctx context.Context) error {
 		m.log.Warn("STRICT: not listening until the store responds and passes the safety checks", "err", err)
 	}
 	for cause := err; err != nil; report, err = m.check(ctx) {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, strictRetryInterval) {
 			return fmt.Errorf("LOCKSIDECAR_STRICT: the store could not be checked: %w", cause)
-		case <-time.After(strictRetryInterval):
-			cause = err
 		}
+		cause = err
 	}
 
 	var unsafe []string

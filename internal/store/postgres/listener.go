@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/retry"
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
@@ -88,9 +89,7 @@ func (l *listener) unsubscribe(s *session, sub *subscription) {
 
 // run connects after the delay, proves that LISTEN works, and serves the session.
 func (l *listener) run(s *session, delay time.Duration) error {
-	select {
-	case <-time.After(delay):
-	case <-s.ctx.Done():
+	if !retry.Sleep(s.ctx, delay) {
 		return nil
 	}
 

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/retry"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -129,10 +130,8 @@ func (c *claim) compete(ctx context.Context, minFence store.Fence) (outcome, *po
 			next = c.completion(p)
 		}
 
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, backoff/2+rand.N(backoff)) {
 			return o, p
-		case <-time.After(backoff/2 + rand.N(backoff)):
 		}
 		o, p = c.round(ctx, next, minFence)
 	}

@@ -6,14 +6,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/retry"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
-// Bounds of the delay between retries.
-const (
-	minBackoff = time.Millisecond
-	maxBackoff = time.Second
-)
+// minBackoff is the first delay between retries.
+const minBackoff = time.Millisecond
 
 // queueRetention is the longest time for which a node keeps a queue that no waiter polls.
 const queueRetention = 2 * time.Minute
@@ -98,7 +96,7 @@ type releaseTask struct {
 	holdUntil time.Time     // end of the minimum hold, if any
 	timeout   time.Duration // of each request
 	retry     bool          // until the node confirms or the vote has expired
-	backoff   time.Duration
+	backoff   retry.Backoff
 
 	// report, if not nil, receives the first certain response, or else the last.
 	report func(response)
@@ -115,8 +113,7 @@ func (t *releaseTask) run() {
 		t.vote.store.offer(t.vote.spec.Key, result.Next)
 	}
 	if !last {
-		t.backoff = min(max(2*t.backoff, minBackoff), maxBackoff)
-		t.vote.store.spawnAfter(max(result.RetryAfter, t.backoff), t.run)
+		t.vote.store.spawnAfter(max(result.RetryAfter, t.backoff.Next(minBackoff)), t.run)
 	}
 }
 
