@@ -7,7 +7,7 @@ import (
 )
 
 func TestChartValues(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old *version) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
 		compareFacts(t, old, func(v *version) []string {
 			var facts []string
 			for _, chart := range []string{"locksidecar", "locksidecar-lib"} {
@@ -41,7 +41,7 @@ func flattenValues(text string) []string {
 // The chart must define every annotation that a release documented. The tests
 // in e2e/chart check what the annotations do.
 func TestChartAnnotations(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old *version) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
 		var documented []string
 		for _, cell := range findAll(old.readFile(t, "docs/kubernetes.md"), "^\\| (`locksidecar.io/[^|]*)") {
 			documented = slices.Concat(documented, findAll(cell, "([\\w-]+)`"))

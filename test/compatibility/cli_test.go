@@ -13,7 +13,7 @@ import (
 )
 
 func TestCommandsAndFlags(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old *version) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
 		commands := findAll(old.readFile(t, "docs/commands.md"), `^## locksidecar (\w+)$`)
 
 		compareFacts(t, old, func(v *version) []string {
@@ -43,7 +43,7 @@ func TestExitCodesAndOutputVariables(t *testing.T) {
 		"wait", "drain", "lock k", "quit", "ls --url unix:///nowhere",
 	}
 
-	forEachRelease(t, func(t *testing.T, old *version) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
 		collect := func(client, server *version) []string {
 			s := server.serve(t, "REDIS_ADDRS="+redistest.Start(t).Addr())
 			s.must(t, http.StatusCreated, "POST", "/locks/lost?renew=false&ttl=1s")
@@ -74,7 +74,7 @@ func TestExitCodesAndOutputVariables(t *testing.T) {
 const settingRow = "^\\| `LOCKSIDECAR_(\\w+)` \\|[^|]*\\| `([^`]+)` \\|"
 
 func TestSettings(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old *version) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
 		redis := redistest.Start(t)
 		secretFile := filepath.Join(t.TempDir(), "secret")
 		if err := os.WriteFile(secretFile, []byte("secret"), 0o600); err != nil {
@@ -84,8 +84,8 @@ func TestSettings(t *testing.T) {
 		reference := old.readFile(t, "docs/config.md")
 		allEmpty := expandAll(reference, "^\\| `LOCKSIDECAR_(\\w+)`", "$1=")
 		defaults := slices.DeleteFunc(expandAll(reference, settingRow, "$1=$2"), func(setting string) bool {
-			// The default ports may be in use, and the other two are invalid with a single Redis.
-			return strings.Contains(setting, "LISTEN=") || strings.HasPrefix(setting, "REDIS_NODE_TIMEOUT=") || strings.HasPrefix(setting, "ETCD_")
+			// The default ports may be in use, and the others are invalid with a single Redis.
+			return anchored(`(\w*LISTEN=|REDIS_NODE_TIMEOUT=|ETCD_|KUBERNETES_|POSTGRES_).*`).MatchString(setting)
 		})
 
 		compareFacts(t, old, func(v *version) []string {

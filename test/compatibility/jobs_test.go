@@ -9,10 +9,7 @@ import (
 )
 
 func TestEveryRejectsAnOldSidecar(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old *version) {
-		if old.format3 {
-			t.Skip("the release supports --every")
-		}
+	forEachRelease(t, releasesWithout(execEvery), func(t *testing.T, old *version) {
 		s := old.serve(t, "REDIS_ADDRS="+redistest.Start(t).Addr())
 
 		code, output := current.run(t, nil, "exec", "--url", s.URL, "--every", "1h", "job", "--", "false")
@@ -24,7 +21,7 @@ func TestEveryRejectsAnOldSidecar(t *testing.T) {
 }
 
 func TestRunIDsRejectAnOldSidecar(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old *version) {
+	forEachRelease(t, releasesWithout(runIDs), func(t *testing.T, old *version) {
 		s := old.serve(t, "REDIS_ADDRS="+redistest.Start(t).Addr())
 
 		for _, flag := range []string{"--id=1", "--cron=@daily"} {

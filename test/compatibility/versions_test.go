@@ -1,9 +1,3 @@
-// Package compatibility tests the current source against every earlier release. Old
-// and new sidecars must share locks and queues, the new one must recover the old
-// one's state directory, and the interfaces that programs use must not change.
-// Text that is meant for people is not compared.
-//
-// The releases are built from the git history. Run the tests with make test-compat.
 package compatibility
 
 import (
@@ -11,66 +5,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-// releases lists every published version. Add an entry after each release.
-var releases = []*version{
-	{name: "0.1.0", commit: "72ab93e", redisOnly: true, separateQueue: true},
-	{name: "0.2.0", commit: "7b78368"},
-	{name: "0.3.0", commit: "145d1f8", format3: true},
-}
-
-var current = &version{name: "current", format3: true}
-
 // version is a source tree of locksidecar and the binary built from it.
 type version struct {
-	name      string
-	commit    string // empty for the working tree
-	redisOnly bool   // the version has no etcd store
-	format3   bool   // the version has semaphores, shared locks and exec --every
-
-	// The version keeps its waiters in a different Redis key. They alternate with
-	// current waiters in approximate order, and queue_length does not count them.
-	separateQueue bool
-
-	buildOnce sync.Once
-	binary    string
-	buildErr  error
-}
-
-// forEachRelease runs test in a parallel subtest for each release, after
-// building that release and the current source.
-func forEachRelease(t *testing.T, test func(t *testing.T, old *version)) {
-	t.Parallel()
-	for _, old := range releases {
-		t.Run(old.name, func(t *testing.T) {
-			t.Parallel()
-			requireCommit(t, old.commit)
-			old.build(t)
-			current.build(t)
-			test(t, old)
-		})
-	}
-}
-
-// requireCommit skips the test in a shallow clone or a source archive. Under
-// make test-compat it fails instead, so that CI cannot pass without testing.
-func requireCommit(t *testing.T, commit string) {
-	t.Helper()
-	err := git("cat-file", "-e", commit+"^{commit}")
-	if err == nil {
-		return
-	}
-
-	message := fmt.Sprintf("commit %s is not available; use a full clone or run git fetch --unshallow: %v", commit, err)
-	if os.Getenv("LOCKSIDECAR_TEST_REQUIRE_HISTORY") != "" {
-		t.Fatal(message)
-	}
-	t.Skip(message)
+	name   string
+	number int    // counts the releases
+	commit string // empty for the working tree
+	binary string // empty until it is built
 }
 
 func git(args ...string) error {
@@ -89,16 +34,27 @@ func (v *version) sourceDir() string {
 	return filepath.Join(sidecartest.Root, "bin", "test", v.commit)
 }
 
+// build builds the binary once. It must not be called from a parallel test.
 func (v *version) build(t *testing.T) {
 	t.Helper()
-	v.buildOnce.Do(func() {
-		v.buildErr = v.extractSource()
-		if v.buildErr == nil {
-			v.binary, v.buildErr = sidecartest.Build(v.sourceDir(), v.name)
-		}
-	})
-	if v.buildErr != nil {
-		t.Fatal(v.buildErr)
+	if v.binary != "" {
+		return
+	}
+	if v == current {
+		v.binary = sidecartest.Binary(t)
+		return
+	}
+
+	if err := git("cat-file", "-e", v.commit+"^{commit}"); err != nil {
+		t.Fatalf("commit %s is not available; use a full clone or run git fetch --unshallow: %v", v.commit, err)
+	}
+	if err := v.extractSource(); err != nil {
+		t.Fatal(err)
+	}
+
+	var err error
+	if v.binary, err = sidecartest.Build(v.sourceDir(), v.name); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -144,4 +100,14 @@ func (v *version) run(t *testing.T, settings []string, args ...string) (code int
 		t.Fatalf("%s %v: %v", v.name, args, err)
 	}
 	return cmd.ProcessState.ExitCode(), string(out)
+}
+
+// mustRun is like run, but fails the test unless the exit code is 0.
+func (v *version) mustRun(t *testing.T, settings []string, args ...string) (output string) {
+	t.Helper()
+	code, output := v.run(t, settings, args...)
+	if code != 0 {
+		t.Fatalf("%s: exit code of %q = %d, want 0: %s", v.name, args, code, output)
+	}
+	return output
 }

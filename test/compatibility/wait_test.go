@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// An old sidecar rejects wait=forever, and a wait above its limit.
+// An old sidecar rejects a wait above its limit, and before 0.4.0 also wait=forever.
 func TestExecOutwaitsTheLimitOfAnOldSidecar(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old *version) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
 		s := old.serve(t, "REDIS_MODE=memory", "MAX_WAIT=1s")
 
 		for _, wait := range []string{"forever", "1h"} {

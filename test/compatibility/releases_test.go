@@ -1,0 +1,127 @@
+// Package compatibility tests the current source against every earlier release. Old
+// and new sidecars must share locks, queues and done records, the new one must recover
+// the old one's state directory, and the interfaces that programs use must not change.
+// Text that is meant for people is not compared.
+//
+// The releases are built from the git history. Run the tests with make test-compat.
+package compatibility
+
+import (
+	"math"
+	"slices"
+	"testing"
+)
+
+// releases lists every published version. Add an entry after each release.
+var releases = []*version{
+	{name: "0.1.0", number: 1, commit: "72ab93e"},
+	{name: "0.2.0", number: 2, commit: "7b78368"},
+	{name: "0.3.0", number: 3, commit: "145d1f8"},
+	{name: "0.4.0", number: 4, commit: "62c2864"},
+}
+
+var current = &version{name: "current", number: math.MaxInt}
+
+// A feature is the number of the release that added it.
+type feature int
+
+const (
+	etcdStore feature = 2
+
+	// Without it, a version keeps its waiters in a different Redis key. They alternate
+	// with current waiters in approximate order, and queue_length does not count them.
+	commonQueue feature = 2
+
+	sharedLocks  feature = 3 // also semaphores, and GET /holders
+	execEvery    feature = 3
+	chunkedWins  feature = 3 // Transfer-Encoding overrides Content-Length
+	recordStores feature = 4 // PostgreSQL and Kubernetes
+	runIDs       feature = 4 // also done records
+	escapedKeys  feature = 4 // with spaces, braces or a leading #
+	waitForever  feature = 4
+	headerParams feature = 4 // X-HTTP-Method-Override and If-Match
+	valkeyURLs   feature = 4 // also LOCKSIDECAR_REDIS_TLS_VERIFY_CA_ONLY
+)
+
+func (v *version) has(f feature) bool { return v.number >= int(f) }
+
+func releasesWith(f feature) []*version {
+	return slices.DeleteFunc(slices.Clone(releases), func(v *version) bool { return !v.has(f) })
+}
+
+func releasesWithout(f feature) []*version {
+	return slices.DeleteFunc(slices.Clone(releases), func(v *version) bool { return v.has(f) })
+}
+
+// forEachRelease runs test in a parallel subtest for each of the releases.
+func forEachRelease(t *testing.T, releases []*version, test func(t *testing.T, old *version)) {
+	if len(releases) == 0 {
+		t.Fatal("the test applies to no release")
+	}
+
+	// Parallel tests start after all others, so no compiler competes with a lock's TTL.
+	current.build(t)
+	for _, old := range releases {
+		old.build(t)
+	}
+	t.Parallel()
+
+	for _, old := range releases {
+		t.Run(old.name, func(t *testing.T) {
+			t.Parallel()
+			test(t, old)
+		})
+	}
+}
+
+// forEachStore runs test in a parallel subtest for each of the releases, on each of
+// the stores that the release supports.
+func forEachStore(t *testing.T, releases []*version, kinds []storeKind, test func(t *testing.T, old *version, store store)) {
+	forEachKind(t, releases, kinds, func(t *testing.T, old *version, kind storeKind) {
+		test(t, old, kind.open(t))
+	})
+}
+
+func forEachKind(t *testing.T, releases []*version, kinds []storeKind, test func(t *testing.T, old *version, kind storeKind)) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
+		supported := slices.DeleteFunc(slices.Clone(kinds), func(kind storeKind) bool { return !old.has(kind.needs) })
+		if len(supported) == 0 {
+			t.Fatal("the release has none of the test's stores")
+		}
+
+		for _, kind := range supported {
+			t.Run(kind.name, func(t *testing.T) {
+				t.Parallel()
+				test(t, old, kind)
+			})
+		}
+	})
+}
+
+// inBothRoles runs an old and a current sidecar on one store, as during a
+// rollout. It calls test twice, with the roles swapped and a different key.
+func inBothRoles(t *testing.T, releases []*version, kinds []storeKind, test func(t *testing.T, holder, other *sidecar, key string)) {
+	forEachStore(t, releases, kinds, func(t *testing.T, old *version, store store) {
+		oldSidecar := old.serve(t, store.settings...)
+		newSidecar := current.serve(t, store.settings...)
+
+		// The keys contain a slash, which the etcd and Kubernetes stores escape.
+		t.Run("old holds", func(t *testing.T) { test(t, oldSidecar, newSidecar, "jobs/old") })
+		t.Run("current holds", func(t *testing.T) { test(t, newSidecar, oldSidecar, "jobs/new") })
+	})
+}
+
+// inBothOrders is like inBothRoles, for a test that starts and stops its own
+// sidecars. Each call has an empty store.
+func inBothOrders(t *testing.T, releases []*version, kinds []storeKind, test func(t *testing.T, first, second *version, store store)) {
+	forEachKind(t, releases, kinds, func(t *testing.T, old *version, kind storeKind) {
+		t.Run("old first", func(t *testing.T) {
+			t.Parallel()
+			test(t, old, current, kind.open(t))
+		})
+		t.Run("current first", func(t *testing.T) {
+			t.Parallel()
+			test(t, current, old, kind.open(t))
+		})
+	})
+}
