@@ -1,6 +1,8 @@
 package compatibility
 
 import (
+	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -36,6 +38,63 @@ func flattenValues(text string) []string {
 		values = append(values, strings.Join(path, ".")+":"+value)
 	}
 	return values
+}
+
+// The schema also has the values without a default, such as those below stores, and the
+// choices for a value such as store.type.
+func TestChartSchema(t *testing.T) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
+		compareFacts(t, old, func(v *version) []string {
+			var root schema
+			if err := json.Unmarshal([]byte(v.readFile(t, "charts/locksidecar/values.schema.json")), &root); err != nil {
+				t.Fatal(err)
+			}
+			return root.facts("values", root.Definitions)
+		})
+	})
+}
+
+// schema is the part of a JSON schema that says which values exist.
+type schema struct {
+	Ref                  string `json:"$ref"`
+	Definitions          map[string]*schema
+	Properties           map[string]*schema
+	AdditionalProperties *schema
+	Items                *schema
+	AllOf                []*schema
+	Enum                 []any
+}
+
+// UnmarshalJSON ignores the schemas true and false, which have no parts.
+func (s *schema) UnmarshalJSON(text []byte) error {
+	if text[0] != '{' {
+		return nil
+	}
+	type plain schema
+	return json.Unmarshal(text, (*plain)(s))
+}
+
+func (s *schema) facts(path string, definitions map[string]*schema) []string {
+	if s == nil {
+		return nil
+	}
+
+	var facts []string
+	for _, choice := range s.Enum {
+		facts = append(facts, fmt.Sprintf("%s can be %v", path, choice))
+	}
+	for _, part := range s.AllOf {
+		facts = append(facts, part.facts(path, definitions)...)
+	}
+	for name, property := range s.Properties {
+		facts = append(facts, path+"."+name+" exists")
+		facts = append(facts, property.facts(path+"."+name, definitions)...)
+	}
+	return slices.Concat(facts,
+		definitions[strings.TrimPrefix(s.Ref, "#/definitions/")].facts(path, definitions),
+		s.AdditionalProperties.facts(path+".*", definitions),
+		s.Items.facts(path+"[]", definitions),
+	)
 }
 
 // The chart must define every annotation that a release documented. The tests

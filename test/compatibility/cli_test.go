@@ -1,10 +1,9 @@
 package compatibility
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +16,11 @@ func TestCommandsAndFlags(t *testing.T) {
 		commands := findAll(old.readFile(t, "docs/commands.md"), `^## locksidecar (\w+)$`)
 
 		compareFacts(t, old, func(v *version) []string {
-			facts := expandAll(v.readFile(t, "docs/commands.md"), "^\\| [^|]*`(--[\\w-]+)[^|]*\\| `([^`]+)` \\|", "$1 defaults to $2")
+			var facts []string
+			for _, section := range strings.Split(v.readFile(t, "docs/commands.md"), "\n## locksidecar ")[1:] {
+				command, _, _ := strings.Cut(section, "\n")
+				facts = append(facts, expandAll(section, "^\\| [^|]*`(--[\\w-]+)[^|]*\\| `([^`]+)` \\|", command+" $1 defaults to $2")...)
+			}
 
 			for _, command := range append(commands, "") {
 				code, help := v.run(t, nil, append(strings.Fields(command), "--help")...)
@@ -49,15 +52,7 @@ func TestExitCodesAndOutputVariables(t *testing.T) {
 			s.must(t, http.StatusCreated, "POST", "/locks/lost?renew=false&ttl=1s")
 			s.stream(t, "GET", "/locks/lost", nil)
 
-			var facts []string
-			for i, line := range commandLines {
-				code, out := client.run(t, []string{"URL=" + s.URL}, strings.Fields(line)...)
-				facts = append(facts, fmt.Sprintf("%d. %s: exits with code %d", i, line, code))
-				for _, name := range findAll(out, `^(\w+)=`) {
-					facts = append(facts, fmt.Sprintf("%d. %s: prints %s", i, line, name))
-				}
-			}
-
+			facts := commandFacts(t, client, s, commandLines)
 			s.WaitExit()
 			return facts
 		}
@@ -69,51 +64,66 @@ func TestExitCodesAndOutputVariables(t *testing.T) {
 	})
 }
 
-// settingRow matches a row of docs/config.md whose default is a literal. It
-// captures the name without its prefix, and the default.
-const settingRow = "^\\| `LOCKSIDECAR_(\\w+)` \\|[^|]*\\| `([^`]+)` \\|"
+func TestCommandsForRuns(t *testing.T) {
+	commandLines := []string{
+		"exec --id 1 job -- false", "exec --id 1 job -- env", "exec --id 1 job -- false", "exec --id 1 -E 9 job -- false",
+		"exec --id 2 --keep 1h --shared job -- true", "exec --id 2 --direct job -- false",
+		"status job", "status job -o json", "status job --id 1", "status job --id 1 -o json", "status job --id 1 -o env",
+		"status job --id 1 --direct -o json", "ls --done -o json", "ls --all -o json", "ls --direct -o json",
+		"break job --id 1 --yes -o json", "exec --id 1 job -- false",
 
-func TestSettings(t *testing.T) {
-	forEachRelease(t, releases, func(t *testing.T, old *version) {
-		redis := redistest.Start(t)
-		secretFile := filepath.Join(t.TempDir(), "secret")
-		if err := os.WriteFile(secretFile, []byte("secret"), 0o600); err != nil {
-			t.Fatal(err)
+		"lock job@3 --wait forever -o json", "exec --id 3 -n job -- true", "exec --id 3 -n -E 9 job -- true", "unlock job@3",
+		"exec --wait forever --background-wait 1s --stop-daemons job -- env",
+
+		"exec --id= job -- true", "exec --keep 1h job -- true", "exec --id 4 --keep 0s job -- true",
+		"exec --cron nonsense job -- true", "exec --cron @daily --id 4 job -- true", "exec --id 4 --once 1h job -- true",
+		"schema", "schema --schema pg_x", "schema --role=", "version -o json",
+	}
+
+	forEachRelease(t, releasesWith(runIDs), func(t *testing.T, old *version) {
+		collect := func(client, server *version) []string {
+			s := server.serve(t, onRedis.open(t).with("HOLDER=shop/pod")...)
+			return commandFacts(t, client, s, commandLines)
 		}
 
-		reference := old.readFile(t, "docs/config.md")
-		allEmpty := expandAll(reference, "^\\| `LOCKSIDECAR_(\\w+)`", "$1=")
-		defaults := slices.DeleteFunc(expandAll(reference, settingRow, "$1=$2"), func(setting string) bool {
-			// The default ports may be in use, and the others are invalid with a single Redis.
-			return anchored(`(\w*LISTEN=|REDIS_NODE_TIMEOUT=|ETCD_|KUBERNETES_|POSTGRES_).*`).MatchString(setting)
-		})
-
-		compareFacts(t, old, func(v *version) []string {
-			// The sidecar must start with each of these configurations.
-			for _, settings := range [][]string{
-				defaults,
-				{
-					"REDIS_USERNAME=default", "REDIS_PASSWORD_FILE=" + secretFile, "API_TOKEN_FILE=" + secretFile,
-					"STATE_DIR=" + t.TempDir(), "ALLOWED_HOSTS=a,b", "METRIC_KEYS=a,b/c", "DEFAULT_MAX_HOLD=1h",
-					"SHUTDOWN_MODE=release", "SHUTDOWN_GRACE=25s", "KEY_PREFIX=", "LOG_LEVEL=debug",
-				},
-				{
-					"REDIS_MODE=sentinel", "SENTINEL_MASTER=m", "SENTINEL_USERNAME_FILE=" + secretFile,
-					"SENTINEL_PASSWORD=p", "SHUTDOWN_MODE=guarded",
-				},
-				{"REDIS_MODE=cluster", "REDIS_TLS=true", "REDIS_TLS_SERVER_NAME=redis"},
-			} {
-				v.start(t, append(settings, "REDIS_ADDRS="+redis.Addr())...).Kill()
-			}
-
-			code, out := v.run(t, allEmpty)
-			page := v.readFile(t, "docs/config.md")
-			return slices.Concat(
-				[]string{fmt.Sprint("empty settings give exit code ", code)},
-				expandAll(out, `(LOCKSIDECAR_\w+)`, "the error for empty settings names $1"),
-				expandAll(page, "^\\| `(LOCKSIDECAR_\\w+)`", "$1 exists"),
-				expandAll(page, settingRow, "LOCKSIDECAR_$1 defaults to $2"),
-			)
-		})
+		// An application image can contain an older or a newer client than its sidecar.
+		released := collect(old, old)
+		checkPreserved(t, released, collect(current, current))
+		checkPreserved(t, released, collect(old, current))
+		checkPreserved(t, released, collect(current, old))
 	})
+}
+
+// commandFacts runs command lines, and describes their exit codes and their output
+// for programs. Only a line with --direct gets the settings of the sidecar's store.
+func commandFacts(t *testing.T, client *version, s *sidecar, commandLines []string) []string {
+	var facts []string
+	for i, line := range commandLines {
+		settings := s.client()
+		if strings.Contains(line, "--direct") {
+			settings = s.settings
+		}
+		code, out := client.run(t, settings, strings.Fields(line)...)
+
+		results := append(expandAll(out, `^(\w+)=`, "prints $1"), fmt.Sprint("exits with code ", code))
+		if strings.Contains(line, "-o json") {
+			results = append(results, jsonFacts(firstJSONObject(t, line, out))...)
+		}
+		for _, result := range results {
+			facts = append(facts, fmt.Sprintf("%d. %s: %s", i, line, result))
+		}
+	}
+	return facts
+}
+
+// firstJSONObject separates a command's JSON from its messages on stderr.
+func firstJSONObject(t *testing.T, line, output string) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(output, "{")
+
+	var object json.RawMessage
+	if err := json.NewDecoder(strings.NewReader("{" + rest)).Decode(&object); err != nil {
+		t.Errorf("%s prints %q, want a JSON object: %v", line, output, err)
+	}
+	return string(object)
 }

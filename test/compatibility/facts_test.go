@@ -30,7 +30,7 @@ var intendedChanges = []struct {
 		"the route now accepts the parameter, so it reports an invalid value"},
 	{`TestHTTPAPI/0\.[12]\.0`, `\d+\. chunked with Content-Length: .*`,
 		"net/http lets Transfer-Encoding override Content-Length, as RFC 9112 allows"},
-	{"TestHTTPAPI/.*", `\d+\. OPTIONS /\w+ on the admin port: Allow: GET`,
+	{`TestHTTPAPI/0\.[123]\.0`, `\d+\. OPTIONS /\w+ on the admin port: Allow: GET`,
 		"the admin port also serves HEAD"},
 }
 
@@ -46,7 +46,7 @@ func checkPreserved(t *testing.T, oldFacts, newFacts []string) {
 	if len(oldFacts) == 0 {
 		t.Error("got no facts for the release, want at least one")
 	}
-	missing := slices.DeleteFunc(oldFacts, func(fact string) bool { return slices.Contains(newFacts, fact) })
+	missing := slices.DeleteFunc(slices.Clone(oldFacts), func(fact string) bool { return slices.Contains(newFacts, fact) })
 
 	for _, change := range intendedChanges {
 		if !anchored(change.test).MatchString(t.Name()) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestEveryRejectsAnOldSidecar(t *testing.T) {
@@ -28,6 +29,21 @@ func TestRunIDsRejectAnOldSidecar(t *testing.T) {
 			code, output := current.run(t, nil, "exec", "--url", s.URL, flag, "job", "--", "false")
 			if code != 69 || !strings.Contains(output, "upgrade the sidecar") {
 				t.Errorf("%s: got exit code %d and %q, want 69 and the advice to upgrade", flag, code, output)
+			}
+		}
+	})
+}
+
+func TestVersionsShareEveryAndOnce(t *testing.T) {
+	inBothRoles(t, releasesWith(execEvery), allStores, func(t *testing.T, first, other *sidecar, key string) {
+		for _, flag := range []string{"--every=1h", "--once=1h"} {
+			args := []string{"exec", flag, key + flag, "--", "echo", "job ran"}
+
+			verify.Contains(t, flag+": first output", first.mustRun(t, first.client(), args...), "job ran")
+			for _, command := range []*version{first.version, other.version} {
+				if output := command.mustRun(t, other.client(), args...); strings.Contains(output, "job ran") {
+					t.Errorf("exec %s of version %s ran the job again, want a skip", flag, command.name)
+				}
 			}
 		}
 	})

@@ -1,0 +1,156 @@
+package compatibility
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+// Waiters of both versions form one FIFO queue, and every handover raises the
+// fencing token. Each waiter has its own sidecar, because 0.1.0 creates one
+// queue entry per sidecar.
+func TestVersionsShareQueue(t *testing.T) {
+	forEachStore(t, releases, allStores, func(t *testing.T, old *version, store store) {
+		const lock = "/locks/queued"
+		observer := current.serve(t, store.settings...)
+		holder := current.serve(t, store.settings...)
+		lastToken := holder.must(t, http.StatusCreated, "POST", lock).FencingToken
+
+		type grant struct {
+			response
+			position int
+			waiter   *sidecar
+		}
+		queue := []*version{old, current, current, old, old, current}
+		grants := make(chan grant, len(queue))
+		for i, v := range queue {
+			waiter := v.serve(t, store.settings...)
+			go func() { grants <- grant{waiter.do(t, "POST", lock+"?wait=2m"), i, waiter} }()
+			verify.Eventually(t, fmt.Sprintf("waiter %d is queued", i), func() bool {
+				if !old.has(commonQueue) {
+					return strings.Contains(waiter.do(t, "GET", "/locks").body, `"waiting"`)
+				}
+				return observer.do(t, "GET", lock).QueueLength == i+1
+			})
+		}
+
+		for want := range queue {
+			if n := len(grants); n > 0 {
+				t.Fatalf("%d waiters got a response while the lock was held, want 0", n)
+			}
+			holder.must(t, http.StatusNoContent, "DELETE", lock)
+
+			got := <-grants
+			if got.StatusCode != http.StatusCreated {
+				t.Fatalf("waiter %d got status %d, want 201: %s", got.position, got.StatusCode, got.body)
+			}
+			if got.position != want && old.has(commonQueue) {
+				t.Errorf("the lock went to waiter %d, want waiter %d", got.position, want)
+			}
+			if got.FencingToken <= lastToken {
+				t.Errorf("fencing token of waiter %d = %d, want more than %d", got.position, got.FencingToken, lastToken)
+			}
+
+			holder = got.waiter
+			lastToken = got.FencingToken
+		}
+	})
+}
+
+// offerTimeout is how long a release gives a waiter to accept a lock.
+const offerTimeout = 2 * time.Second
+
+// However a version keeps its waiters alive, the other one must not take them for dead.
+func TestLongWaitersKeepTheirPlace(t *testing.T) {
+	forEachStore(t, releasesWith(commonQueue), allStores, func(t *testing.T, old *version, store store) {
+		const query = "ttl=15s" // the holder renews during the wait
+		holders := []*sidecar{old.serve(t, store.settings...), current.serve(t, store.settings...)}
+		waiters := []*sidecar{old.serve(t, store.settings...), current.serve(t, store.settings...)}
+
+		// All combinations of the holder's and the first waiter's version share one wait.
+		var locks []*mixedLock
+		var held []*mixedClient
+		for _, holder := range holders {
+			for i, first := range waiters {
+				l := newMixedLock(t, holder, holder.name+"-then-"+first.name)
+				locks = append(locks, l)
+				held = append(held, l.hold(holder, "holder", query))
+				l.enqueue(first, "first", query)
+				l.enqueue(waiters[1-i], "second", query)
+			}
+		}
+
+		time.Sleep(store.waiterTimeout + offerTimeout + time.Second)
+
+		// A new waiter in the holder's sidecar would receive the lock if the others were skipped.
+		for i, l := range locks {
+			l.enqueue(held[i].sidecar, "last", query)
+			l.serveInOrder(held[i])
+		}
+	})
+}
+
+func TestVersionsSkipEachOthersDeadWaiters(t *testing.T) {
+	inBothOrders(t, releasesWith(commonQueue), allStores, func(t *testing.T, a, b *version, store store) {
+		const query = "ttl=6s" // on etcd, a new waiter can block the queue for its TTL
+		holder := a.serve(t, store.settings...)
+		killed := b.serve(t, store.settings...)
+		terminated := b.serve(t, store.settings...)
+		waiterA := a.serve(t, store.settings...)
+		waiterB := b.serve(t, store.settings...)
+
+		// No live sidecar of the dead waiters' version can help with this queue.
+		alone := newMixedLock(t, holder, "alone")
+		holdsAlone := alone.hold(holder, "holder", "ttl=1m")
+		alone.enqueue(killed, "killed", query)
+		alone.enqueue(terminated, "terminated", query)
+		alone.enqueue(waiterA, "first", query)
+
+		// Live waiters of both versions must keep their order behind a dead one.
+		mixed := newMixedLock(t, holder, "mixed")
+		holdsMixed := mixed.hold(holder, "holder", "ttl=1m")
+		mixed.enqueue(killed, "killed", query)
+		mixed.enqueue(waiterA, "first", query)
+		mixed.enqueue(waiterB, "second", query)
+		mixed.enqueue(holder, "third", query)
+
+		killed.Kill()
+		terminated.terminate()
+		alone.dropWaitersOf(killed, terminated)
+		mixed.dropWaitersOf(killed)
+
+		// Both releases come at once, while the dead waiters still count as alive.
+		holder.must(t, http.StatusNoContent, "DELETE", holdsAlone.target)
+		mixed.serveInOrder(holdsMixed)
+		alone.wantAdmitted(alone.waiters[0])
+	})
+}
+
+// Without the other version's notifications, waiters would still be served, but only when they poll.
+func TestVersionsWakeEachOthersWaiters(t *testing.T) {
+	inBothRoles(t, releasesWith(commonQueue), allStores, func(t *testing.T, holder, other *sidecar, key string) {
+		wakeups := func() string {
+			return strings.Join(findAll(send(t, "GET", other.Admin+"/metrics", "", nil).body, `^locksidecar_wakeups_total (\S+)$`), "")
+		}
+		l := newMixedLock(t, holder, key)
+
+		// A handover needs no notification if it coincides with a poll, or precedes the subscription.
+		for range 10 {
+			held := l.hold(holder, "holder", "")
+			waiter := l.enqueue(other, "waiter", "")
+			before := wakeups()
+			l.release(held, waiter)
+			woken := wakeups() != before
+
+			l.release(waiter)
+			if woken {
+				return
+			}
+		}
+		t.Error("locksidecar_wakeups_total did not rise in 10 handovers")
+	})
+}

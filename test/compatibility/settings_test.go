@@ -1,0 +1,107 @@
+package compatibility
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+)
+
+// settingRow matches a row of docs/config.md whose default is a literal. It
+// captures the name without its prefix, and the default.
+const settingRow = "^\\| `LOCKSIDECAR_(\\w+)` \\|[^|]*\\| `([^`]+)` \\|"
+
+func TestSettings(t *testing.T) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
+		redis := redistest.Start(t)
+		secretFile := tempFile(t, "secret")
+
+		reference := old.readFile(t, "docs/config.md")
+		allEmpty := expandAll(reference, "^\\| `LOCKSIDECAR_(\\w+)`", "$1=")
+		defaults := slices.DeleteFunc(expandAll(reference, settingRow, "$1=$2"), func(setting string) bool {
+			// The default ports may be in use, and the others are invalid with a single Redis.
+			return anchored(`(\w*LISTEN=|REDIS_NODE_TIMEOUT=|ETCD_|KUBERNETES_|POSTGRES_).*`).MatchString(setting)
+		})
+
+		compareFacts(t, old, func(v *version) []string {
+			// The sidecar must start with each of these configurations.
+			for _, settings := range [][]string{
+				defaults,
+				{
+					"REDIS_USERNAME=default", "REDIS_PASSWORD_FILE=" + secretFile, "API_TOKEN_FILE=" + secretFile,
+					"STATE_DIR=" + t.TempDir(), "ALLOWED_HOSTS=a,b", "METRIC_KEYS=a,b/c", "DEFAULT_MAX_HOLD=1h",
+					"SHUTDOWN_MODE=release", "SHUTDOWN_GRACE=25s", "KEY_PREFIX=", "LOG_LEVEL=debug",
+				},
+				{
+					"REDIS_MODE=sentinel", "SENTINEL_MASTER=m", "SENTINEL_USERNAME_FILE=" + secretFile,
+					"SENTINEL_PASSWORD=p", "SHUTDOWN_MODE=guarded",
+				},
+				{"REDIS_MODE=cluster", "REDIS_TLS=true", "REDIS_TLS_SERVER_NAME=redis"},
+			} {
+				v.start(t, append(settings, "REDIS_ADDRS="+redis.Addr())...).Kill()
+			}
+
+			code, out := v.run(t, allEmpty)
+			page := v.readFile(t, "docs/config.md")
+			return slices.Concat(
+				[]string{fmt.Sprint("empty settings give exit code ", code)},
+				expandAll(out, `(LOCKSIDECAR_\w+)`, "the error for empty settings names $1"),
+				expandAll(page, "^\\| `(LOCKSIDECAR_\\w+)`", "$1 exists"),
+				expandAll(page, settingRow, "LOCKSIDECAR_$1 defaults to $2"),
+			)
+		})
+	})
+}
+
+// The stores that the other tests use have the shortest settings. These use the remaining ones.
+func TestStoreSettings(t *testing.T) {
+	kinds := []storeKind{
+		{name: "valkey URL", needs: valkeyURLs, start: func(t *testing.T) []string {
+			return []string{"STORE=redis", "REDIS_ADDRS=valkey://" + redistest.Start(t).Addr()}
+		}},
+		{name: "valkeys URL", needs: valkeyURLs, start: func(t *testing.T) []string {
+			ca := redistest.NewCA(t)
+			redis := redistest.Config{TLS: true, CA: ca, Directives: []string{"tls-auth-clients no"}}.Start(t)
+			return []string{
+				"REDIS_ADDRS=valkeys://" + redis.Addr(),
+				"REDIS_TLS_CA_FILE=" + tempFile(t, string(ca.CertPEM)), "REDIS_TLS_VERIFY_CA_ONLY=true",
+			}
+		}},
+		{name: "etcd", needs: recordStores, start: func(t *testing.T) []string { return append(startEtcd(t), "STORE=etcd") }},
+		{name: "postgres", needs: recordStores, start: func(t *testing.T) []string {
+			withoutPassword := newDatabase(t).url(url.User(postgrestest.Role))
+			return []string{
+				"STORE=postgres", "POSTGRES_SCHEMA=my-locks",
+				"POSTGRES_URL_FILE=" + tempFile(t, withoutPassword+"&pool_max_conns=3&connect_timeout=10"),
+				"POSTGRES_LISTEN_URL=" + withoutPassword, "POSTGRES_PASSWORD_FILE=" + tempFile(t, postgrestest.Password),
+			}
+		}},
+		{name: "kubernetes", needs: recordStores, start: func(t *testing.T) []string {
+			n := newNamespace(t)
+			if err := os.WriteFile(filepath.Join(n.CredentialsDir, "namespace"), []byte("elsewhere"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return append(n.settings(), "KUBERNETES_NAMESPACE="+n.Name)
+		}},
+	}
+
+	forEachStore(t, releasesWith(recordStores), kinds, func(t *testing.T, old *version, store store) {
+		old.serve(t, store.settings...).must(t, http.StatusCreated, "POST", "/locks/k")
+		current.serve(t, store.settings...).must(t, http.StatusConflict, "POST", "/locks/k")
+	})
+}
+
+func tempFile(t *testing.T, content string) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
