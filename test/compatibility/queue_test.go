@@ -84,7 +84,7 @@ func TestLongWaitersKeepTheirPlace(t *testing.T) {
 			}
 		}
 
-		time.Sleep(store.waiterTimeout + offerTimeout + time.Second)
+		time.Sleep(store.waiterTimeout + offerTimeout + time.Second) // the wait under test
 
 		// A new waiter in the holder's sidecar would receive the lock if the others were skipped.
 		for i, l := range locks {
@@ -133,24 +133,31 @@ func TestVersionsSkipEachOthersDeadWaiters(t *testing.T) {
 // Without the other version's notifications, waiters would still be served, but only when they poll.
 func TestVersionsWakeEachOthersWaiters(t *testing.T) {
 	inBothRoles(t, releasesWith(commonQueue), allStores, func(t *testing.T, holder, other *sidecar, key string) {
-		wakeups := func() string {
-			return strings.Join(findAll(send(t, "GET", other.Admin+"/metrics", "", nil).body, `^locksidecar_wakeups_total (\S+)$`), "")
+		polls := func() string {
+			page := send(t, "GET", other.Admin+"/metrics", "", nil).body
+			values := findAll(page, `^locksidecar_polls_total (\S+)$`)
+			if len(values) != 1 {
+				t.Fatalf("the metrics have no locksidecar_polls_total: %s", page)
+			}
+			return values[0]
 		}
 		l := newMixedLock(t, holder, key)
 
-		// A handover needs no notification if it coincides with a poll, or precedes the subscription.
-		for range 10 {
+		// One handover proves nothing, because it can coincide with a poll or a new subscription.
+		const want, attempts = 3, 20
+		notified := 0
+		for i := 0; i < attempts && notified < want; i++ {
 			held := l.hold(holder, "holder", "")
 			waiter := l.enqueue(other, "waiter", "")
-			before := wakeups()
+			before := polls()
 			l.release(held, waiter)
-			woken := wakeups() != before
-
-			l.release(waiter)
-			if woken {
-				return
+			if polls() == before {
+				notified++
 			}
+			l.release(waiter)
 		}
-		t.Error("locksidecar_wakeups_total did not rise in 10 handovers")
+		if notified < want {
+			t.Errorf("%d of %d handovers needed no poll, want at least %d", notified, attempts, want)
+		}
 	})
 }
