@@ -34,6 +34,7 @@ const (
 
 	sharedLocks  feature = 3 // also semaphores, and GET /holders
 	execEvery    feature = 3
+	longTimeouts feature = 3 // without it, a store request may take at most 333 ms
 	chunkedWins  feature = 3 // Transfer-Encoding overrides Content-Length
 	recordStores feature = 4 // PostgreSQL and Kubernetes
 	runIDs       feature = 4 // also done records

@@ -73,6 +73,9 @@ func TestStoreSettings(t *testing.T) {
 				"REDIS_TLS_CA_FILE=" + tempFile(t, string(ca.CertPEM)), "REDIS_TLS_VERIFY_CA_ONLY=true",
 			}
 		}},
+		{name: "redlock", start: func(t *testing.T) []string {
+			return append(startRedlock(t), "STORE=redis", "STORE_TIMEOUT=3s", "REDIS_NODE_TIMEOUT=1500ms")
+		}},
 		{name: "etcd", needs: recordStores, start: func(t *testing.T) []string { return append(startEtcd(t), "STORE=etcd") }},
 		{name: "postgres", needs: recordStores, start: func(t *testing.T) []string {
 			withoutPassword := newDatabase(t).url(url.User(postgrestest.Role))

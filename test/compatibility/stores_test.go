@@ -55,9 +55,7 @@ func startRedlock(t *testing.T) []string {
 	for range 3 {
 		addrs = append(addrs, redistest.Start(t).Addr())
 	}
-	return []string{
-		"REDIS_MODE=redlock", "REDIS_ADDRS=" + strings.Join(addrs, ","), "REDIS_RESTART_GUARD=0s", "REDIS_NODE_TIMEOUT=150ms",
-	}
+	return []string{"REDIS_MODE=redlock", "REDIS_ADDRS=" + strings.Join(addrs, ","), "REDIS_RESTART_GUARD=0s"}
 }
 
 func startEtcd(t *testing.T) []string {
