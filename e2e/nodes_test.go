@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // signal sends a signal from the node to a container's main process.
@@ -53,20 +56,18 @@ func (s *scenario) restartNode(name string) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	const timeout = 2 * time.Minute
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	for ctx.Err() == nil {
-		node, err := s.client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
-		if err == nil {
-			for _, condition := range node.Status.Conditions {
-				// A recent heartbeat shows that the status is not stale.
-				if condition.Type == corev1.NodeReady && condition.Status == corev1.ConditionTrue && time.Since(condition.LastHeartbeatTime.Time) < 10*time.Second {
-					return
-				}
-			}
-		}
-		time.Sleep(time.Second)
-	}
 
-	s.Errorf("node %s is not ready 2m after its restart", name)
+	ready := verify.Poll(timeout, time.Second, func() bool {
+		node, err := s.client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
+		return err == nil && slices.ContainsFunc(node.Status.Conditions, func(condition corev1.NodeCondition) bool {
+			// A recent heartbeat shows that the status is not stale.
+			return condition.Type == corev1.NodeReady && condition.Status == corev1.ConditionTrue && time.Since(condition.LastHeartbeatTime.Time) < 10*time.Second
+		})
+	})
+	if !ready {
+		s.Errorf("node %s is not ready %v after its restart", name, timeout)
+	}
 }

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -11,6 +12,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // redisNamespace is the namespace of the Redis that scenarios share.
@@ -87,20 +90,18 @@ func (c *kindCluster) startRedis(ctx context.Context, namespace, name string, ar
 
 // awaitReady waits until the pod is ready.
 func (c *kindCluster) awaitReady(ctx context.Context, namespace, name string, timeout time.Duration) error {
-	var last corev1.PodStatus
-	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
-		pod, err := c.client.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
-		if err != nil {
-			return err
-		}
-		last = pod.Status
-		for _, condition := range last.Conditions {
-			if condition.Type == corev1.PodReady && condition.Status == corev1.ConditionTrue {
-				return nil
-			}
-		}
+	var pod *corev1.Pod
+	var err error
+	ended := verify.Poll(timeout, 200*time.Millisecond, func() bool {
+		pod, err = c.client.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
+		return err != nil || slices.ContainsFunc(pod.Status.Conditions, func(condition corev1.PodCondition) bool {
+			return condition.Type == corev1.PodReady && condition.Status == corev1.ConditionTrue
+		})
+	})
+	if !ended {
+		return fmt.Errorf("pod %s/%s was not ready within %s: %s %+v", namespace, name, timeout, pod.Status.Phase, pod.Status.ContainerStatuses)
 	}
-	return fmt.Errorf("pod %s/%s was not ready within %s: %s %+v", namespace, name, timeout, last.Phase, last.ContainerStatuses)
+	return err
 }
 
 // redisCLI runs redis-cli against the shared Redis server.

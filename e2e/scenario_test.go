@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"k8s.io/client-go/tools/remotecommand"
 
 	"github.com/locksidecar/locksidecar/e2e/journal"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // scenario is a test with its own namespace, key prefix and journal.
@@ -93,16 +95,17 @@ func (s *scenario) events() []journal.Event {
 // await waits for the first journal event that matches.
 func (s *scenario) await(timeout time.Duration, what string, matches func(journal.Event) bool) journal.Event {
 	s.Helper()
-	for end := time.Now().Add(timeout); ; time.Sleep(20 * time.Millisecond) {
-		for _, e := range s.events() {
-			if matches(e) {
-				return e
-			}
-		}
-		if time.Now().After(end) {
-			s.Fatalf("timed out after %s waiting until %s; the journal:\n%s", timeout, what, s.transcript())
-		}
+	var events []journal.Event
+	var first int
+	found := verify.Poll(timeout, 20*time.Millisecond, func() bool {
+		events = s.events()
+		first = slices.IndexFunc(events, matches)
+		return first >= 0
+	})
+	if !found {
+		s.Fatalf("timed out after %s waiting until %s; the journal:\n%s", timeout, what, s.transcript())
 	}
+	return events[first]
 }
 
 // transcript formats the journal, keeping only the last of consecutive heartbeats.
@@ -142,24 +145,26 @@ func eventFrom(kind, pod string, after time.Time) func(journal.Event) bool {
 func (s *scenario) eventually(timeout time.Duration, what string, condition func() (bool, string)) {
 	s.Helper()
 	var state string
-	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		var ok bool
-		if ok, state = condition(); ok {
-			return
-		}
+	met := verify.Poll(timeout, 100*time.Millisecond, func() (ok bool) {
+		ok, state = condition()
+		return ok
+	})
+	if !met {
+		s.Fatalf("timed out after %s waiting until %s: %s", timeout, what, state)
 	}
-	s.Fatalf("timed out after %s waiting until %s: %s", timeout, what, state)
 }
 
 // awaitServiceAccount waits for a new namespace's default service account. Pods
 // are rejected until it exists.
 func (c *kindCluster) awaitServiceAccount(ctx context.Context, namespace string) (err error) {
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if _, err = c.client.CoreV1().ServiceAccounts(namespace).Get(ctx, "default", metav1.GetOptions{}); err == nil {
-			return nil
-		}
+	exists := verify.Poll(time.Minute, 100*time.Millisecond, func() bool {
+		_, err = c.client.CoreV1().ServiceAccounts(namespace).Get(ctx, "default", metav1.GetOptions{})
+		return err == nil
+	})
+	if !exists {
+		return fmt.Errorf("namespace %s has no service account: %w", namespace, err)
 	}
-	return fmt.Errorf("namespace %s has no service account: %w", namespace, err)
+	return nil
 }
 
 // execute runs a command in a container.

@@ -13,6 +13,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // commander runs commands with the same settings.
@@ -134,10 +135,10 @@ func TestSignalCancelsLockWait(t *testing.T) {
 	c.want(75, "lock k --wait 100ms", "timed out waiting")
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
 		waiter := c.start("lock", "k", "--wait", "1m")
-		eventually(t, "the waiter is queued", func() bool { return strings.Contains(p.request("GET /locks").body, `"waiting"`) })
+		verify.Eventually(t, "the waiter is queued", func() bool { return strings.Contains(p.request("GET /locks").body, `"waiting"`) })
 		waiter.Signal(sig)
 		waiter.WantExit(128 + int(sig))
-		eventually(t, "the waiter has left the queue", func() bool { return !strings.Contains(p.request("GET /locks").body, `"waiting"`) })
+		verify.Eventually(t, "the waiter has left the queue", func() bool { return !strings.Contains(p.request("GET /locks").body, `"waiting"`) })
 	}
 }
 

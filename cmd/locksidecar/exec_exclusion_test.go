@@ -12,6 +12,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // worker is a script that runs until SIGTERM and logs to the journal file in $0. It
@@ -40,7 +41,7 @@ func (j journal) has(text string) bool {
 func (j journal) start(c commander, script string, flags ...string) *sidecartest.Process {
 	c.t.Helper()
 	p := c.start(append(flags, "k", "--", "sh", "-c", script, string(j))...)
-	eventually(c.t, "the worker has started", func() bool { return j.has("started") })
+	verify.Eventually(c.t, "the worker has started", func() bool { return j.has("started") })
 	return p
 }
 
@@ -117,7 +118,7 @@ func TestCommandIsKilledIfExecIsKilledOrPaused(t *testing.T) {
 			_, _ = fmt.Sscanf(string(written), "started %d %d", &fence, &pid)
 			victim.Signal(sig)
 			if sig == syscall.SIGSTOP {
-				eventually(t, "the worker is killed", func() bool { return syscall.Kill(pid, 0) != nil })
+				verify.Eventually(t, "the worker is killed", func() bool { return syscall.Kill(pid, 0) != nil })
 				victim.Signal(syscall.SIGCONT)
 				victim.WantExit(exitLost, "not renewed in time")
 			}

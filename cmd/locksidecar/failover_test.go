@@ -12,6 +12,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/testutil/etcdtest"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // ready starts a sidecar and waits until it is ready.
@@ -98,7 +99,7 @@ func TestFailoverWithMinReplicasKeepsLocks(t *testing.T) {
 				replica.Cont()
 			}
 			s.enableFailover()
-			eventually(t, "the new master has the lock", func() bool { return b.request("POST "+s.keys[0]).is(409, "held") })
+			verify.Eventually(t, "the new master has the lock", func() bool { return b.request("POST "+s.keys[0]).is(409, "held") })
 
 			s.master.Restart() // the new master may have no other replica
 			a.awaitRenewals(s.keys[0], 1)
@@ -145,7 +146,7 @@ func TestRedlockSurvivesAndReportsMinorityFailure(t *testing.T) {
 			fail(servers[i])
 			waiting := waiter.wait("k")
 			holder.awaitRenewals("k", 1)
-			eventually(t, "/readyz names the failed server", func() bool {
+			verify.Eventually(t, "/readyz names the failed server", func() bool {
 				a := holder.request("GET /readyz")
 				return a.status == 200 && strings.Contains(a.body, "node "+servers[i].Addr())
 			})
@@ -169,7 +170,7 @@ func TestRedlockRequiresIndependentServers(t *testing.T) {
 		"it is the same server as": redlockSettings(nil, "REDIS_RESTART_GUARD=0s", "REDIS_ADDRS="+servers[0].Addr()+","+servers[1].Addr()+",localhost:"+port),
 	} {
 		p := startPod(t, env...)
-		eventually(t, "/readyz reports "+want, func() bool {
+		verify.Eventually(t, "/readyz reports "+want, func() bool {
 			a := p.request("GET /readyz")
 			return a.status == 503 && strings.Contains(a.body, want)
 		})

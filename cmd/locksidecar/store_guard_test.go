@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestExecDirectObeysGuardOfSidecars(t *testing.T) {
@@ -16,7 +17,7 @@ func TestExecDirectObeysGuardOfSidecars(t *testing.T) {
 	direct.want(exitUnavailable, "exec --direct -n k -- true", "set LOCKSIDECAR_REDIS_RESTART_GUARD=1h")
 
 	r.Do("SET", "lock:#guard", "off") // the sidecar still sets the guard, and restores the marker
-	eventually(t, "the marker is restored", func() bool {
+	verify.Eventually(t, "the marker is restored", func() bool {
 		marker, _ := r.Get("lock:#guard")
 		return marker != "off"
 	})
@@ -31,7 +32,7 @@ func TestRedlockSidecarObeysGuardOfOthers(t *testing.T) {
 
 	p.Await("other sidecars use a restart guard of 1h")
 	p.awaitRefusal("k", "store_recovering")
-	eventually(t, "/readyz has the warning", func() bool {
+	verify.Eventually(t, "/readyz has the warning", func() bool {
 		return strings.Contains(p.await(503, "", "GET /readyz").body, "LOCKSIDECAR_REDIS_RESTART_GUARD=1h")
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // outage is a temporary failure of a store.
@@ -41,7 +42,7 @@ var outages = map[string]func(t *testing.T) outage{
 		return outage{
 			env: []string{"REDIS_ADDRS=" + r.Addr()},
 			inject: func() {
-				eventually(t, "the file is full", func() bool {
+				verify.Eventually(t, "the file is full", func() bool {
 					_, err := r.Try("SET", "filler", strings.Repeat("x", 100_000))
 					return err != nil && strings.HasPrefix(err.Error(), "MISCONF")
 				})
@@ -159,7 +160,7 @@ func TestConnectedSidecarWorksWhenRedisReachesMaxClients(t *testing.T) {
 	p.want(201, "", "POST k?ttl=3s")
 	p.awaitRenewals("k", 1)
 
-	eventually(t, "Redis refuses new clients", func() bool {
+	verify.Eventually(t, "Redis refuses new clients", func() bool {
 		_, err := r.Dial().Do("PING")
 		return err != nil
 	})
@@ -199,7 +200,7 @@ func TestNotReadyWhileRedisIsOutOfMemory(t *testing.T) {
 	quorum.await(200, "", "GET /readyz")
 
 	servers[1].Do("CONFIG", "SET", "maxmemory", "1")
-	eventually(t, "/readyz names the reason", func() bool {
+	verify.Eventually(t, "/readyz names the reason", func() bool {
 		return strings.Contains(quorum.await(503, "", "GET /readyz").body, "the store cannot grant locks: write_refused")
 	})
 

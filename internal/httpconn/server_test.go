@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -12,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // The tests of package httpapi cover grants, streams and HTTP framing.
@@ -57,11 +60,7 @@ func startServer(t *testing.T, cfg Config) *testServer {
 
 func (s *testServer) awaitConnections(n int) {
 	s.t.Helper()
-	for deadline := time.Now().Add(testTimeout); s.Connections() != n; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("open connections = %d, want %d", s.Connections(), n)
-		}
-	}
+	verify.Eventually(s.t, fmt.Sprint(n, " connections are open"), func() bool { return s.Connections() == n })
 }
 
 type client struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestListReportsClaimsAndSignalsChanges(t *testing.T) {
@@ -18,7 +19,7 @@ func TestListReportsClaimsAndSignalsChanges(t *testing.T) {
 			changed := s.Changes()
 			action()
 			e.advance(time.Millisecond)
-			wantEqual(e, "Changes channel closed", isClosed(changed), true)
+			wantEqual(e, "Changes channel closed", verify.IsClosed(changed), true)
 		}
 
 		wantSignal(func() { s.acquire("lost", ttl(time.Second)) })

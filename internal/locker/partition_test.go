@@ -11,6 +11,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // shardedStore has two partitions. Keys that start with "bad" use the link of the second.
@@ -67,7 +68,7 @@ func TestHungPartitionDoesNotStarveWaitersOfAnother(t *testing.T) {
 
 		e.wantErr(other.release("k"), nil)
 		e.advance(0)
-		wantEqual(e, "the first waiter was served", isClosed(waiter.done), true)
+		wantEqual(e, "the first waiter was served", verify.IsClosed(waiter.done), true)
 	})
 }
 

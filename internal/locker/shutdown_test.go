@@ -10,6 +10,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 const grace = 1500 * time.Millisecond
@@ -37,7 +38,7 @@ func TestDrainRefusesNewLocksAndRenewsHeldOnes(t *testing.T) {
 
 			e.wantErr(s.tryAcquire("new"), want)
 			e.advance(0)
-			wantEqual(e, "wait ended", isClosed(waiter.done), true)
+			wantEqual(e, "wait ended", verify.IsClosed(waiter.done), true)
 			e.wantErr(waiter.result(), want)
 
 			s.acquire("k", owner("w1"))

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // resources are what a driver uses.
@@ -46,13 +48,12 @@ func noLeaks(t *trial) {
 	// Runtimes start some threads on demand. A leak would be of thousands.
 	const slack = 30
 	limit := resources{before.threads + slack, before.files + slack, before.ports + slack}
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		got := t.resources(d, s)
-		if got.threads <= limit.threads && got.files <= limit.files && got.ports <= limit.ports {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("after 10,000 locks, the driver uses %+v, want at most %+v", got, limit)
-		}
+	var got resources
+	freed := verify.Poll(10*time.Second, 100*time.Millisecond, func() bool {
+		got = t.resources(d, s)
+		return got.threads <= limit.threads && got.files <= limit.files && got.ports <= limit.ports
+	})
+	if !freed {
+		t.Fatalf("after 10,000 locks, the driver uses %+v, want at most %+v", got, limit)
 	}
 }

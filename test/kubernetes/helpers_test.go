@@ -14,6 +14,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/record"
 	"github.com/locksidecar/locksidecar/internal/testutil/kubetest"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 const (
@@ -151,12 +152,11 @@ func (t *test) wantRefusal(err error, texts ...string) {
 	}
 }
 
+// eventually polls slowly, because each condition sends requests to the API server.
 func (t *test) eventually(what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !condition(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
+	if !verify.Poll(patience, 100*time.Millisecond, condition) {
+		t.Fatalf("timed out waiting for %s", what)
 	}
 }
 

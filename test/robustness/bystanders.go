@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/retry"
 	"github.com/locksidecar/locksidecar/test/robustness/history"
 )
 
@@ -17,7 +18,7 @@ func startBystanders(b *testbed) {
 			op.Terms = history.Terms{TTL: longTTL, Bound: shard == sidecar}
 			b.spawn(500*time.Millisecond, func(*rand.Rand) {
 				b.perform(op)
-				sleep(b.active, 2*time.Second)
+				retry.Sleep(b.active, 2*time.Second)
 			})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/retry"
 	"github.com/locksidecar/locksidecar/test/robustness/history"
 )
 
@@ -55,7 +56,7 @@ func mixedKey(i int) string { return fmt.Sprint("mixed-", i) }
 func (b *testbed) spawn(maxPause time.Duration, action func(*rand.Rand)) {
 	r := rand.New(rand.NewPCG(b.random.Uint64(), 0))
 	b.clients.Go(func() {
-		for sleep(b.active, between(r, 0, maxPause)) {
+		for retry.Sleep(b.active, between(r, 0, maxPause)) {
 			action(r)
 		}
 	})
@@ -81,7 +82,7 @@ func startManyLocks(b *testbed) {
 func (b *testbed) spawnHolder(index, sidecar int, terms history.Terms) {
 	b.spawn(500*time.Millisecond, func(r *rand.Rand) {
 		b.perform(operation{key: heldKey(index), sidecar: sidecar, Terms: terms, hold: patience, ending: pickEnding(r)})
-		sleep(b.active, 2*time.Second)
+		retry.Sleep(b.active, 2*time.Second)
 	})
 }
 

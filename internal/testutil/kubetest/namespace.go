@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // Account is the name of the service account in each Namespace.
@@ -72,13 +74,10 @@ func (n *Namespace) Allow(verbs ...string) {
 	}
 	n.server.Must(n.t, http.MethodPatch, n.rbacPath("roles/"+Account), Object{"rules": rules}, nil)
 
-	deadline := time.Now().Add(patience)
 	for _, verb := range Verbs {
-		for n.isAllowed(verb) != slices.Contains(verbs, verb) {
-			if time.Now().After(deadline) {
-				n.t.Fatalf("the change of the permission to %s did not take effect", verb)
-			}
-			time.Sleep(10 * time.Millisecond)
+		inEffect := func() bool { return n.isAllowed(verb) == slices.Contains(verbs, verb) }
+		if !verify.Poll(patience, 10*time.Millisecond, inEffect) {
+			n.t.Fatalf("the change of the permission to %s did not take effect", verb)
 		}
 	}
 }

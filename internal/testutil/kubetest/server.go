@@ -19,6 +19,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/testutil/etcdtest"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // patience is how long a busy machine may take to start the server or to answer.
@@ -136,19 +137,12 @@ func (s *Server) spawn() {
 // AwaitReady waits until the server reports that it is ready.
 func (s *Server) AwaitReady() {
 	s.t.Helper()
-	timeout := time.After(patience)
-	for {
-		err := s.Do(http.MethodGet, "/readyz", nil, nil)
-		if err == nil {
-			return
-		}
-
-		select {
-		case <-time.After(100 * time.Millisecond):
-			continue
-		case <-s.exited:
-		case <-timeout:
-		}
+	var err error
+	verify.Poll(patience, 100*time.Millisecond, func() bool {
+		err = s.Do(http.MethodGet, "/readyz", nil, nil)
+		return err == nil || verify.IsClosed(s.exited)
+	})
+	if err != nil {
 		log, _ := os.ReadFile(s.path("log"))
 		s.t.Fatalf("kube-apiserver is not ready: %v; end of its log:\n%s", err, log[max(0, len(log)-2000):])
 	}

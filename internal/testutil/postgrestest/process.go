@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // nobody is the user and group of the servers when the tests run as root, which PostgreSQL
@@ -125,16 +126,13 @@ func (p *process) Log() string {
 // await repeats try until it succeeds. It fails the test after a minute, or if the server exits.
 func (p *process) await(condition string, try func() error) {
 	p.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for err := try(); err != nil; err = try() {
-		select {
-		case <-p.exited:
-			deadline = time.Time{}
-		case <-time.After(20 * time.Millisecond):
-		}
-		if time.Now().After(deadline) {
-			log := p.Log()
-			p.t.Fatalf("waiting until %s: %v; end of the server's log:\n%s", condition, err, log[max(0, len(log)-2000):])
-		}
+	var err error
+	verify.Poll(time.Minute, 20*time.Millisecond, func() bool {
+		err = try()
+		return err == nil || verify.IsClosed(p.exited)
+	})
+	if err != nil {
+		log := p.Log()
+		p.t.Fatalf("waiting until %s: %v; end of the server's log:\n%s", condition, err, log[max(0, len(log)-2000):])
 	}
 }

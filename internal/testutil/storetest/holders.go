@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // holderCases cover [store.HolderReader] and breaking one of several holders.
@@ -97,7 +98,7 @@ var holderCases = []testCase{
 		got := "nothing"
 		wantSeen := func(want string) {
 			t.Helper()
-			seen := within(maxStall, func() bool {
+			seen := verify.Poll(patience, pollInterval, func() bool {
 				if notified.Swap(false) {
 					got = ""
 					for _, g := range t.holders() {
@@ -152,7 +153,7 @@ func (t *test) wantHolders(claims ...store.Claim) []store.Grant {
 	missing := func(c store.Claim) bool {
 		return !slices.ContainsFunc(grants, func(g store.Grant) bool { return g.Token == c.Token() })
 	}
-	matches := within(maxStall, func() bool {
+	matches := verify.Poll(patience, pollInterval, func() bool {
 		grants = slices.DeleteFunc(t.holders(), func(g store.Grant) bool { return g.State != store.LockHeld })
 		return len(grants) == len(claims) && !slices.ContainsFunc(claims, missing)
 	})
@@ -167,7 +168,7 @@ func (t *test) wantStates(states ...store.LockState) []store.Grant {
 	t.Helper()
 
 	var grants []store.Grant
-	matches := within(maxStall, func() bool {
+	matches := verify.Poll(patience, pollInterval, func() bool {
 		grants = t.holders()
 		return slices.EqualFunc(grants, states, func(g store.Grant, state store.LockState) bool { return g.State == state })
 	})

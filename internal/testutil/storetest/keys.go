@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // keyCases cover keys that need escaping.
@@ -32,7 +33,7 @@ var keyCases = []testCase{
 			t.wantRefused(waiter)
 			t.release(holder, 0, nil)
 
-			received := within(offerTimeout/4, notified.Load)
+			received := verify.Poll(offerTimeout/4, pollInterval, notified.Load)
 			t.wantGranted(waiter)
 			t.release(waiter, 0, nil)
 			return received

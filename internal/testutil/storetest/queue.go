@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 const (
@@ -256,7 +257,7 @@ var queueCases = []testCase{
 			t.release(leaving, longTTL, nil)
 			complete := true
 			for _, c := range waiters {
-				complete = complete && within(offerTimeout/2, func() bool {
+				complete = complete && verify.Poll(offerTimeout/2, pollInterval, func() bool {
 					_, ok := notified.Load(c.Token())
 					return ok
 				})

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // sharedCases cover semaphores and shared locks. Most reproduce a bug report of another
@@ -119,7 +119,7 @@ var sharedCases = []testCase{
 			readers := []store.Claim{t.enqueue(0, store.Shared), t.enqueue(0, store.Shared), t.enqueue(1, store.Shared)}
 			notified.Store(t.release(writer, 0, nil).Next, true)
 
-			if within(offerTimeout/2, func() bool { return containsAll(&notified, readers) }) {
+			if verify.Poll(offerTimeout/2, pollInterval, func() bool { return containsAll(&notified, readers) }) {
 				return
 			}
 			for _, c := range readers {
@@ -318,18 +318,6 @@ func containsAll(tokens *sync.Map, claims []store.Claim) bool {
 		if _, ok := tokens.Load(c.Token()); !ok {
 			return false
 		}
-	}
-	return true
-}
-
-// within polls a condition, and reports whether it became true before the timeout.
-func within(timeout time.Duration, condition func() bool) bool {
-	const interval = 20 * time.Millisecond
-	for waited := time.Duration(0); !condition(); waited += interval {
-		if waited > timeout {
-			return false
-		}
-		time.Sleep(interval)
 	}
 	return true
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // Fixture is a set of stores that share initially empty data, private to one test.
@@ -82,6 +83,11 @@ const (
 
 	// maxStall is how long a busy machine may pause a test.
 	maxStall = 10 * time.Second
+
+	// patience limits polling. It is well below longTTL, so that an expiry cannot make a
+	// condition true.
+	patience     = 2 * maxStall
+	pollInterval = 20 * time.Millisecond
 )
 
 // test provides the steps of a case. A step with an unexpected result fails the test.
@@ -225,7 +231,7 @@ func (t *test) wantTTL(ttl time.Duration) {
 // eventually polls until the condition is true.
 func (t *test) eventually(what string, condition func() bool) {
 	t.Helper()
-	if !within(maxStall, condition) {
+	if !verify.Poll(patience, pollInterval, condition) {
 		t.Fatalf("timed out waiting for %s", what)
 	}
 }

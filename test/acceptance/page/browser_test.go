@@ -17,6 +17,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestMain(m *testing.M) {
@@ -222,12 +223,8 @@ func get[T any](b *tab, expression string) T {
 // until waits until a JavaScript expression is truthy.
 func (b *tab) until(what, expression string) {
 	b.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !get[bool](b, "Boolean("+expression+")") {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("timed out waiting until %s (%s)\npage text:\n%s\nconsole: %q", what, expression, b.text(), b.console())
-		}
-		time.Sleep(20 * time.Millisecond)
+	if !verify.Poll(time.Minute, 20*time.Millisecond, func() bool { return get[bool](b, "Boolean("+expression+")") }) {
+		b.t.Fatalf("timed out waiting until %s (%s)\npage text:\n%s\nconsole: %q", what, expression, b.text(), b.console())
 	}
 }
 
