@@ -66,6 +66,9 @@ func ciValues(t *testing.T) map[string]values {
 	t.Helper()
 	files := map[string]values{}
 	paths, _ := filepath.Glob(chartDir + "/ci/*-values.yaml")
+	if len(paths) == 0 {
+		t.Fatalf("%s/ci has no values files", chartDir)
+	}
 	for _, path := range paths {
 		var v values
 		readYAML(t, path, &v)

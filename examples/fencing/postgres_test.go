@@ -12,13 +12,12 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
 )
 
-// startPostgres starts a server on a temporary Unix socket. It skips the test if
-// PostgreSQL is not installed.
+// startPostgres starts a server on a temporary Unix socket.
 func startPostgres(t *testing.T) *sql.DB {
 	t.Helper()
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
 	if len(found) == 0 {
-		t.Skip("PostgreSQL is not installed: apt-get install postgresql")
+		t.Fatal("PostgreSQL is not installed: run `make test-examples`, or `apt-get install postgresql`")
 	}
 	binDir := filepath.Dir(found[len(found)-1])
 

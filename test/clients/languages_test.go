@@ -78,6 +78,6 @@ func javaSources(t *testing.T, dir string) (paths []string) {
 
 func compile(t *testing.T, compiler string, args ...string) {
 	if output, err := exec.CommandContext(t.Context(), compiler, args...).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", compiler, err, output)
+		t.Fatalf("%s: %v (`make test-clients` installs the compilers)\n%s", compiler, err, output)
 	}
 }

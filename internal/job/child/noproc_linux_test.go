@@ -12,8 +12,13 @@ func TestInterruptedRunWaitsForProcessesThatItCannotFind(t *testing.T) {
 
 	// The holder runs in a new PID namespace, so /proc does not describe its processes.
 	unshare := []string{"unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child"}
+	if _, err := exec.LookPath(unshare[0]); err != nil {
+		t.Fatal("unshare is not installed: run `make test`, or `apt-get install util-linux`")
+	}
+
+	// .ci/run makes the same attempt, and lists this test as skipped if it fails.
 	if output, err := exec.Command(unshare[0], append(unshare[1:], "true")...).CombinedOutput(); err != nil {
-		t.Skipf("cannot create a PID namespace: %v: %s", err, output)
+		t.Skipf("this user may not create a PID namespace: %v: %s", err, output)
 	}
 
 	// timeout starts a process group, whose shell says when it has begun and then waits for EOF.

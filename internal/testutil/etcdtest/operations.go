@@ -22,7 +22,7 @@ func Tool(name string) string {
 func (m *Member) runTool(name string, args ...string) {
 	m.t.Helper()
 	if output, err := exec.Command(Tool(name), args...).CombinedOutput(); err != nil {
-		m.t.Fatalf("%s %q: %v\n%s", name, args, err, output)
+		m.t.Fatalf("%s %q: %v (`make servers` builds the tool)\n%s", name, args, err, output)
 	}
 }
 
