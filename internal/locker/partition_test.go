@@ -65,6 +65,7 @@ func TestHungPartitionDoesNotStarveWaitersOfAnother(t *testing.T) {
 			s.startMany(100, func(i int) store.Key { return badKey(100*batch + i) })
 			e.advance(100 * time.Millisecond)
 		}
+		wantAtLeast(e, "requests to the hung partition", s.link.Count("acquire"), 1000)
 
 		e.wantErr(other.release("k"), nil)
 		e.advance(0)
@@ -203,7 +204,9 @@ func TestPollsOfAHungStoreAreBounded(t *testing.T) {
 		e.advance(20 * time.Second)
 		before := s.link.Count("acquire")
 		e.advance(storeTimeout)
-		wantAtMost(e, "polls in flight", s.link.Count("acquire")-before, 320)
+		polls := s.link.Count("acquire") - before
+		wantAtLeast(e, "polls in flight", polls, 100)
+		wantAtMost(e, "polls in flight", polls, 320)
 
 		e.server.Wipe()
 		s.link.Heal()

@@ -2,10 +2,12 @@ package locker_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/memory"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
@@ -33,6 +35,7 @@ func (n *node) failAndRecover(source random) {
 	n.mu.Lock()
 	if source.oneIn(2) {
 		n.server.Wipe()
+		n.soak.counts.Add("node_wiped")
 		n.guardUntil = time.Now().Add(restartGuard)
 		n.soak.wipedAt.Store(int64(n.soak.now()))
 	}
@@ -61,7 +64,7 @@ func (n *node) serve(kind string, execute func()) error {
 // process is killed.
 func (n *node) connect(holder string, proc *process) store.Store {
 	link := storetest.NewLink(n.server.Store(holder))
-	network := storetest.Unreliable(0.03, 500*time.Millisecond)
+	network := storetest.Unreliable(0.03, 500*time.Millisecond, n.soak.counts.Add)
 
 	for _, kind := range []string{"acquire", "renew", "release", "inspect"} {
 		link.Inject(func(ctx context.Context, execute func()) error {
@@ -71,7 +74,12 @@ func (n *node) connect(holder string, proc *process) store.Store {
 			}
 
 			var refusal error
-			serve := func() { refusal = n.serve(kind, execute) }
+			serve := func() {
+				refusal = n.serve(kind, execute)
+				if failure, ok := errors.AsType[*store.Error](refusal); ok {
+					n.soak.counts.Add("node_" + string(failure.Reason))
+				}
+			}
 			if !n.soak.active() {
 				serve()
 			} else if err := network(ctx, serve); err != nil {
@@ -121,7 +129,8 @@ func (p *pod) start(journal *memoryJournal) {
 	journal.beforeWrite = proc.killPoint
 
 	backend := p.soak.newStore(p.name, func(n *node) store.Store { return n.connect(p.name, proc) })
-	proc.sidecar = p.soak.startSidecarOn(backend, p.name, withJournal(journal))
+	observe := func(c *locker.Config) { c.Observer = &p.soak.counts }
+	proc.sidecar = p.soak.startSidecarOn(backend, p.name, withJournal(journal), observe)
 	p.current.Store(proc)
 }
 
@@ -133,6 +142,7 @@ func (p *pod) supervise() {
 		case <-proc.ctx.Done():
 			time.Sleep(p.random.upTo(4 * time.Second))
 			proc.stop()
+			p.soak.counts.Add("restarts")
 			p.start(proc.finalJournal)
 		case <-time.After(time.Second):
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // The names are part of the stored format. Sidecars that disagree on one do not exclude each other.
@@ -55,6 +56,7 @@ func TestEveryKeyHasItsOwnValidName(t *testing.T) {
 			name := check(key)
 			check(store.Key(strings.TrimPrefix(name, string(prefix)))) // a key that imitates the name
 		}
+		verify.AtLeast(t, "distinct names", len(keys), 200)
 	}
 }
 

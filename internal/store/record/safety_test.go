@@ -11,11 +11,13 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/record"
+	"github.com/locksidecar/locksidecar/internal/testutil/lockertest"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // unreliable fails, delays or duplicates a share of the requests.
-func (w *world) unreliable(seed uint64) interceptor {
+func (w *world) unreliable(seed uint64, counts *lockertest.Counts) interceptor {
 	var mu sync.Mutex
 	var late sync.WaitGroup
 	w.Cleanup(late.Wait)
@@ -33,12 +35,16 @@ func (w *world) unreliable(seed uint64) interceptor {
 		}
 		time.Sleep(delay / 100)
 		switch fault {
-		case 0: // the request is lost
-		case 1: // the response is lost
+		case 0:
+			counts.Add("lost_request")
+		case 1:
+			counts.Add("lost_response")
 			_ = send()
 		case 2:
+			counts.Add("late_request")
 			late.Go(sendLate)
 		case 3:
+			counts.Add("repeated_request")
 			defer late.Go(sendLate)
 			return send()
 		default:
@@ -49,15 +55,19 @@ func (w *world) unreliable(seed uint64) interceptor {
 }
 
 // takeTurn acquires the lock, relies on it for at most its TTL, and usually releases it.
-func takeTurn(ctx context.Context, p process, r *rand.Rand, history *storetest.History) {
+func takeTurn(ctx context.Context, p process, worker string, r *rand.Rand, history *storetest.History, counts *lockertest.Counts) {
 	const ttl = 2 * time.Second
 	c := p.claim(store.ClaimSpec{TTL: ttl, Waits: r.IntN(3) > 0})
+	granted := false
 	for range 20 {
 		sent := bootTime()
 		if result, _ := c.Acquire(ctx, 0); result.Fence > 0 && bootTime() < sent.Add(ttl) {
-			end := history.Begin(key, "worker", result.Fence, bootTime())
+			granted = true
+			counts.Add("granted")
+			end := history.Begin(key, worker, result.Fence, bootTime())
 			time.Sleep(time.Duration(r.IntN(1500)) * time.Millisecond)
 			if renewed := bootTime(); c.Renew(ctx, store.Renewal{TTL: ttl}) == nil {
+				counts.Add("renewed")
 				sent = renewed
 			}
 			time.Sleep(time.Duration(r.IntN(3000)) * time.Millisecond)
@@ -67,12 +77,15 @@ func takeTurn(ctx context.Context, p process, r *rand.Rand, history *storetest.H
 		time.Sleep(300 * time.Millisecond)
 	}
 	if r.IntN(5) > 0 {
-		_, _ = c.Release(ctx, 0)
+		if _, err := c.Release(ctx, 0); granted && err == nil {
+			counts.Add("released")
+		}
 	}
 }
 
 func TestHoldsNeverOverlapUnderFaultsAndOneWrongClock(t *testing.T) {
 	skews := []option{withSkew(0, 0), withSkew(time.Hour, 0), withSkew(-time.Hour, 0), withSkew(0, time.Hour), withSkew(0, -time.Hour)}
+	var runs, released int
 	for seed := range uint64(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inEachWorld(t, func(w *world) {
@@ -82,25 +95,33 @@ func TestHoldsNeverOverlapUnderFaultsAndOneWrongClock(t *testing.T) {
 				}
 
 				var history storetest.History
+				var counts lockertest.Counts
 				var workers sync.WaitGroup
 				for i, p := range []process{w.newProcess(skew), w.newProcess(), w.newProcess()} {
-					p.link.setInterceptor(w.unreliable(seed*3 + uint64(i)))
+					p.link.setInterceptor(w.unreliable(seed*3+uint64(i), &counts))
 					for j := range 2 {
 						r := rand.New(rand.NewPCG(seed, uint64(2*i+j)))
 						workers.Go(func() {
 							for range 15 {
-								takeTurn(w.Context(), p, r, &history)
+								takeTurn(w.Context(), p, fmt.Sprint(i, "/", j), r, &history, &counts)
 							}
 						})
 					}
 				}
 				workers.Wait()
-				if holds := history.Check(w); holds < 5 {
-					w.Errorf("got %d holds, want at least 5", holds)
-				}
+				verify.AtLeast(w, "hand-overs", history.Check(w), 8)
+				counts.WantAtLeast(w, map[string]int{
+					"granted": 10, "renewed": 5,
+					"lost_request": 40, "lost_response": 40, "late_request": 40, "repeated_request": 40,
+				})
+				runs++
+				released += counts.Get("released")
 			})
 		})
 	}
+
+	// Many holds expire or are abandoned, so a single run can have very few releases.
+	verify.AtLeast(t, "confirmed releases", released, 3*runs)
 }
 
 func TestMinimumHoldOutlastsCleanupAndOneWrongClock(t *testing.T) {

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/memory"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func (p *process) newReader() store.Claim {
@@ -176,17 +178,21 @@ func TestReaderIsNotStarvedByReadersOfEarlierVersion(t *testing.T) {
 
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
+		var rivalGrants atomic.Int32
 		go func() {
 			for ctx.Err() == nil {
 				for _, server := range servers {
 					c := server.Store("old").Claim(store.ClaimSpec{Key: key, TTL: ttl, Limit: store.Shared})
-					_, _ = c.Acquire(ctx, 0)
+					if result, _ := c.Acquire(ctx, 0); result.Fence > 0 {
+						rivalGrants.Add(1)
+					}
 					_, _ = c.Release(ctx, 0)
 				}
 				time.Sleep(5 * time.Millisecond)
 			}
 		}()
 		p.mustRead()
+		verify.AtLeast(t, "grants to earlier readers meanwhile", int(rivalGrants.Load()), 30)
 	})
 }
 

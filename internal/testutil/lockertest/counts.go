@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // Counts is a locker.Observer that counts events by name. The zero value is ready
@@ -47,6 +49,16 @@ func (c *Counts) String() string {
 		pairs = append(pairs, fmt.Sprintf("%s=%d", name, c.counts[name]))
 	}
 	return strings.Join(pairs, " ")
+}
+
+// WantAtLeast logs the counters, and reports each that is below its minimum. A test of
+// generated faults calls it to show that its workload happened.
+func (c *Counts) WantAtLeast(t testing.TB, minimums map[string]int) {
+	t.Helper()
+	t.Log(c)
+	for _, name := range slices.Sorted(maps.Keys(minimums)) {
+		verify.AtLeast(t, "count of "+name, c.Get(name), minimums[name])
+	}
 }
 
 func (c *Counts) Acquired(bool, error, time.Duration)              { c.Add("acquired") }

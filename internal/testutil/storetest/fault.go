@@ -60,21 +60,30 @@ func Fail(err error) Fault {
 }
 
 // Unreliable drops a fraction of the requests and responses. It delays the others
-// randomly, mostly by much less than maxDelay, so that they are reordered.
-func Unreliable(lossRate float64, maxDelay time.Duration) Fault {
-	transmit := func() (arrived bool) {
+// randomly, mostly by much less than maxDelay, so that they are reordered. It calls
+// count with "lost_request" or "lost_response" for a dropped message, and with
+// "late_request" or "late_response" for one that arrives after the deadline.
+func Unreliable(lossRate float64, maxDelay time.Duration, count func(fault string)) Fault {
+	transmit := func(ctx context.Context, message string) (arrived bool) {
 		time.Sleep(time.Duration(math.Pow(rand.Float64(), 8) * float64(maxDelay)))
-		return rand.Float64() >= lossRate
+		if rand.Float64() < lossRate {
+			count("lost_" + message)
+			return false
+		}
+		if ctx.Err() != nil {
+			count("late_" + message)
+		}
+		return true
 	}
 
 	return func(ctx context.Context, execute func()) error {
 		responded := make(chan struct{})
 		go func() {
-			if !transmit() {
+			if !transmit(ctx, "request") {
 				return
 			}
 			execute()
-			if transmit() {
+			if transmit(ctx, "response") {
 				close(responded)
 			}
 		}()

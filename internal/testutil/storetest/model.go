@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 const (
@@ -25,6 +26,8 @@ func modelCases() []testCase {
 				run.step()
 				run.compare()
 			}
+			verify.AtLeast(t, "grants", len(run.fences), 10)
+			verify.AtLeast(t, "grants to waiters", run.handOvers, 3)
 		}})
 	}
 	return cases
@@ -34,6 +37,8 @@ func modelCases() []testCase {
 type model struct {
 	holding []*modelClaim
 	queue   []*modelClaim
+
+	handOvers int // waiters that were admitted
 }
 
 type modelClaim struct {
@@ -64,7 +69,10 @@ func (m *model) remove(c *modelClaim) {
 	same := func(other *modelClaim) bool { return other == c }
 	m.holding = slices.DeleteFunc(m.holding, same)
 	m.queue = slices.DeleteFunc(m.queue, same)
+
+	waiters := len(m.queue)
 	m.admit()
+	m.handOvers += waiters - len(m.queue)
 }
 
 // modelRun is one sequence of operations.
