@@ -19,18 +19,20 @@ const (
 // with the bystanders.
 var (
 	longQueueFault = fault{
-		name:    "long-queue",
-		impact:  history.Harmless,
-		inject:  queueUp,
-		affects: func(_ step, key string) bool { return key == writerQueueKey || key == readerQueueKey },
-		require: func(o *options) { o.fewStreams = true },
+		name:     "long-queue",
+		impact:   history.Harmless,
+		inject:   queueUp,
+		affects:  func(_ step, key string) bool { return key == writerQueueKey || key == readerQueueKey },
+		expected: expectLongQueue,
+		require:  func(o *options) { o.fewStreams = true },
 	}
 	hungShardFault = fault{
-		name:    "hung-shard",
-		impact:  history.Outage,
-		inject:  hangShard,
-		affects: onChosenShard,
-		require: func(o *options) { o.fewClaims = true },
+		name:     "hung-shard",
+		impact:   history.Outage,
+		inject:   hangShard,
+		affects:  onChosenShard,
+		expected: expectHungShard,
+		require:  func(o *options) { o.fewClaims = true },
 	}
 )
 

@@ -3,6 +3,8 @@ package robustness
 import (
 	"fmt"
 	"testing"
+
+	"github.com/locksidecar/locksidecar/test/robustness/history"
 )
 
 // fixedJobSeeds for Redis and etcd each kill a server: the master or leader, if the store has one.
@@ -37,10 +39,10 @@ func testJobs(t *testing.T, store storeKind, seed uint64) {
 			t.Errorf("%s: %q\n%s", job.Key, report.Violations, job.Timeline(h))
 		}
 	}
-	t.Logf("%d ticks, %d missed, %d double runs", ticks, missed, doubles)
+	t.Logf("%d ticks, %d missed, %d double runs, %v", ticks, missed, doubles, history.CountJobs(jobs))
 
-	if missed >= ticks {
-		t.Errorf("no tick had a successful run\n%s", jobs[0].Timeline(h))
+	if found := history.CheckJobWorkload(jobs, h.Faults, jobMinimums); len(found) > 0 {
+		t.Errorf("the workload did too little: %q\n%s", found, jobs[0].Timeline(h))
 	}
 	if len(h.Crashes)+len(h.Leftovers) > 0 {
 		t.Errorf("crashes = %q, leftovers = %q, want none", h.Crashes, h.Leftovers)

@@ -13,10 +13,17 @@ import (
 var kubernetesFaults = []fault{
 	{name: "restart-api-server", impact: history.Outage, inject: restartAPIServer},
 	{name: "pause-etcd", impact: history.Outage, inject: pauseClusterEtcd},
-	{name: "throttle", impact: history.Outage, inject: throttle},
+	{name: "throttle", impact: history.Outage, inject: throttle, proxy: apiProxy},
 	{name: "rotate-token", impact: history.Harmless, inject: rotateToken},
 	{name: "skew-clock", impact: history.Outage, local: true, inject: skewAPIServerClock},
 }
+
+var apiProxy = &proxy{name: "API server's proxy", affected: func(b *testbed) (rejected int) {
+	for _, p := range b.kubernetes.proxies {
+		rejected += p.Rejected()
+	}
+	return rejected
+}}
 
 // controlPlane is an API server with one proxy for each sidecar.
 type controlPlane struct {

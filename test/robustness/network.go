@@ -11,19 +11,28 @@ import (
 
 var stalled = faultproxy.Condition{HoldRequests: true, HoldResponses: true}
 
+var network = &proxy{name: "network", affected: func(b *testbed) (messages int) {
+	for _, link := range b.links() {
+		messages += link.Affected()
+	}
+	return messages
+}}
+
 var networkFaults = []fault{
-	{name: "latency", impact: history.Harmless, inject: addLatency},
-	{name: "short-stall", impact: history.Survivable, inject: stallBriefly},
-	{name: "late-requests", impact: history.Outage, local: true, inject: delayRequests},
-	{name: "late-responses", impact: history.Outage, local: true, inject: delayResponses},
-	{name: "lost-responses", impact: history.Outage, local: true, inject: loseResponses},
-	{name: "corrupt-responses", impact: history.Outage, local: true, inject: corruptResponses},
-	{name: "partition-sidecar", impact: history.Outage, local: true, inject: partitionSidecar},
-	{name: "partial-partition", impact: history.Outage, inject: partitionPartially},
+	{name: "latency", impact: history.Harmless, inject: addLatency, proxy: network},
+	{name: "short-stall", impact: history.Survivable, inject: stallBriefly, proxy: network},
+	{name: "late-requests", impact: history.Outage, local: true, inject: delayRequests, proxy: network},
+	{name: "late-responses", impact: history.Outage, local: true, inject: delayResponses, proxy: network},
+	{name: "lost-responses", impact: history.Outage, local: true, inject: loseResponses, proxy: network},
+	{name: "corrupt-responses", impact: history.Outage, local: true, inject: corruptResponses, proxy: network},
+	{name: "partition-sidecar", impact: history.Outage, local: true, inject: partitionSidecar, proxy: network},
+	{name: "partial-partition", impact: history.Outage, inject: partitionPartially, proxy: network},
 }
 
+// addLatency raises the round trip to 50 to 200 ms, and by at least 50 ms.
 func addLatency(b *testbed, s step) {
-	roundTrip := time.Duration(1+s.choice%4) * 50 * time.Millisecond
+	const unit = 50 * time.Millisecond
+	roundTrip := max(time.Duration(1+s.choice%4)*unit, b.roundTrip+unit)
 	degrade(b.links(), faultproxy.Condition{RoundTrip: roundTrip}, s.duration)
 }
 

@@ -101,6 +101,9 @@ func testScenario(t *testing.T, s scenario) {
 
 	h := run(t, s)
 	t.Log(h.Summary())
+	for _, w := range h.Workloads {
+		t.Logf("%s*: %v", w.KeyPrefix, h.Counts(w.KeyPrefix))
+	}
 	for _, check := range history.Checks {
 		if found := check.Run(h); len(found) > 0 {
 			t.Errorf("%s seed %d violates %s (1 of %d): %s\n%s",

@@ -74,6 +74,11 @@ type fault struct {
 	effect history.Effect
 	inject func(*testbed, step) // returns when the fault is healed
 
+	proxy *proxy // that injects it, if any
+
+	// expected is the load that the fault itself must cause.
+	expected []history.Workload
+
 	// affects selects the keys that the fault may disturb. It is nil for all keys.
 	affects func(s step, key string) bool
 
@@ -81,6 +86,12 @@ type fault struct {
 	final        bool           // changes the topology, so it ends its lane
 	require      func(*options) // sets the options that the fault depends on
 	shutdownMode string         // that the sidecar must have been started with
+}
+
+// proxy is a kind of proxy that injects faults.
+type proxy struct {
+	name     string
+	affected func(*testbed) int // counts the messages that its faults have affected so far
 }
 
 // step is one scheduled fault.
@@ -167,6 +178,17 @@ func randomStep(r *rand.Rand, faults []fault, at time.Duration) step {
 }
 
 func (s scenario) steps() []step { return slices.Concat(s.lanes...) }
+
+// expected returns what the workloads and faults must do.
+func (s scenario) expected() (all []history.Workload) {
+	for _, w := range s.workloads {
+		all = append(all, w.expected...)
+	}
+	for _, step := range s.steps() {
+		all = append(all, step.expected...)
+	}
+	return all
+}
 
 func (s scenario) String() string {
 	var text strings.Builder

@@ -12,8 +12,9 @@ import (
 
 // workload is a group of clients with keys of their own.
 type workload struct {
-	name  string
-	start func(*testbed)
+	name     string
+	start    func(*testbed)
+	expected []history.Workload
 }
 
 // A scenario runs one of the holderWorkloads, two of the contentionWorkloads, the
@@ -21,23 +22,23 @@ type workload struct {
 // bystandersWorkload.
 var (
 	holderWorkloads = []workload{
-		{"few-locks", startFewLocks},
-		{"many-locks", startManyLocks},
-		{"patches", startPatches},
+		{"few-locks", startFewLocks, expectFewLocks},
+		{"many-locks", startManyLocks, expectManyLocks},
+		{"patches", startPatches, expectPatches},
 	}
 	contentionWorkloads = []workload{
-		{"mixed", startMixed},
-		{"queue", startQueue},
-		{"races", startRaces},
-		{"exec", startExec},
+		{"mixed", startMixed, expectMixed},
+		{"queue", startQueue, expectQueue},
+		{"races", startRaces, expectRaces},
+		{"exec", startExec, expectExec},
 	}
-	permitsWorkload  = workload{"permits", startPermits}
+	permitsWorkload  = workload{"permits", startPermits, expectPermits}
 	sharingWorkloads = []workload{
-		{"permit-queue", startPermitQueue},
-		{"permit-races", startPermitRaces},
+		{"permit-queue", startPermitQueue, expectPermitQueue},
+		{"permit-races", startPermitRaces, expectPermitRaces},
 	}
-	disconnectsWorkload = workload{"disconnects", startDisconnects}
-	bystandersWorkload  = workload{"bystanders", startBystanders}
+	disconnectsWorkload = workload{"disconnects", startDisconnects, expectDisconnects}
+	bystandersWorkload  = workload{"bystanders", startBystanders, expectBystanders}
 )
 
 const (

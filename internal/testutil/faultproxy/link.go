@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"sync"
@@ -41,6 +42,7 @@ type Link struct {
 	config   LinkConfig
 	listener net.Listener
 	requests atomic.Int64
+	affected atomic.Int64
 
 	mu        sync.Mutex
 	condition Condition
@@ -62,6 +64,9 @@ func StartLink(t testing.TB, config LinkConfig) *Link {
 		for n := 0; ; n++ {
 			client, err := listener.Accept()
 			if err != nil {
+				if !errors.Is(err, net.ErrClosed) {
+					t.Errorf("the link at %s accepts no more connections: %v", listener.Addr(), err)
+				}
 				return
 			}
 			running.Go(func() { l.serve(t.Context(), client, n) })
@@ -79,6 +84,9 @@ func (l *Link) Addr() string { return l.listener.Addr().String() }
 
 // TakeRequests returns the number of requests since the previous call.
 func (l *Link) TakeRequests() int { return int(l.requests.Swap(0)) }
+
+// Affected returns how many messages a Condition has delayed, held or corrupted so far.
+func (l *Link) Affected() int { return int(l.affected.Load()) }
 
 // Set changes the condition of open and future connections.
 func (l *Link) Set(condition Condition) {
@@ -175,6 +183,9 @@ func (l *Link) responseReader(server io.Reader) func() ([]byte, error) {
 			data = condition.Corrupt(intact)
 			corrupted = !bytes.Equal(data, intact)
 		}
+		if corrupted {
+			l.affected.Add(1)
+		}
 		return data, nil
 	}
 }
@@ -195,6 +206,9 @@ func (l *Link) relay(ctx context.Context, cut <-chan struct{}, read func() ([]by
 				return
 			}
 			condition, _ := l.current()
+			if condition.RoundTrip > l.config.RoundTrip || held(condition) {
+				l.affected.Add(1)
+			}
 			delay := max(l.config.RoundTrip, condition.RoundTrip) / 2
 			inTransit <- packet{data, time.Now().Add(delay)}
 		}

@@ -20,6 +20,7 @@ type Proxy struct {
 
 	mu         sync.Mutex
 	requests   int
+	rejected   int
 	skew       time.Duration
 	share      float64 // of the requests that are rejected
 	owed       float64 // the next request is rejected when this reaches 1
@@ -60,6 +61,13 @@ func (p *Proxy) Requests() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.requests
+}
+
+// Rejected returns the number of requests that got a 429 so far.
+func (p *Proxy) Rejected() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.rejected
 }
 
 // SkewDate adds an offset to the Date header, as if the server's clock were wrong.
@@ -108,5 +116,6 @@ func (p *Proxy) admit() (retryAfter time.Duration, admitted bool) {
 		return 0, true
 	}
 	p.owed--
+	p.rejected++
 	return p.retryAfter, false
 }

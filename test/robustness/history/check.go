@@ -29,6 +29,8 @@ var Checks = []Check{
 	{"request-rate", checkRequestRate},
 	{"leftovers", checkLeftovers},
 	{"crashes", checkCrashes},
+	{"workload", checkWorkload},
+	{"faults", checkFaults},
 }
 
 // Violation is one counterexample.

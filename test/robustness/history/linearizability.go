@@ -86,11 +86,7 @@ var lockModel = (&porcupine.NondeterministicModel{
 // as the refusal of a free permit. It covers keys on which clients only try and
 // release: clients cannot observe when a waiter is granted or a min_hold ends.
 func checkLinearizability(h History) (found []Violation) {
-	byKey := make(map[string][]Claim)
-	for _, c := range h.Claims {
-		byKey[c.Key] = append(byKey[c.Key], c)
-	}
-
+	byKey := h.claimsByKey()
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		operations, ok := h.operations(byKey[key])
 		if ok && !porcupine.CheckOperations(lockModel, operations) {
@@ -98,6 +94,14 @@ func checkLinearizability(h History) (found []Violation) {
 		}
 	}
 	return found
+}
+
+func (h History) claimsByKey() map[string][]Claim {
+	byKey := make(map[string][]Claim)
+	for _, c := range h.Claims {
+		byKey[c.Key] = append(byKey[c.Key], c)
+	}
+	return byKey
 }
 
 // operations translates the claims of one key, if the model applies to them.

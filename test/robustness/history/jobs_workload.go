@@ -1,0 +1,65 @@
+package history
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// The events of a job.
+const (
+	Successes  Count = "successful ticks"
+	Takeovers  Count = "takeovers" // successful ticks whose first run had failed or was killed
+	FailedRuns Count = "failed runs"
+	KilledRuns Count = "killed runs"
+	Skips      Count = "skips"
+)
+
+// CountJobs counts what the jobs did.
+func CountJobs(jobs []Job) Counts {
+	counts := make(Counts)
+	for _, job := range jobs {
+		for _, starts := range job.Ticks {
+			if slices.ContainsFunc(starts, JobStart.succeeded) {
+				counts[Successes]++
+				if !runsInOrder(starts, JobStart.ran)[0].succeeded() {
+					counts[Takeovers]++
+				}
+			}
+
+			for _, start := range starts {
+				switch {
+				case start.skipped():
+					counts[Skips]++
+				case start.ran() && start.killed():
+					counts[KilledRuns]++
+				case start.ran() && !start.succeeded():
+					counts[FailedRuns]++
+				}
+			}
+		}
+	}
+	return counts
+}
+
+// CheckJobWorkload describes each count that is below its minimum, and each injected fault
+// during which no exec was running.
+func CheckJobWorkload(jobs []Job, faults []Fault, minimums Counts) (found []string) {
+	counts := CountJobs(jobs)
+	for _, count := range slices.Sorted(maps.Keys(minimums)) {
+		if counts[count] < minimums[count] {
+			found = append(found, fmt.Sprintf("%d %s, want at least %d", counts[count], count, minimums[count]))
+		}
+	}
+
+	var starts []JobStart
+	for _, job := range jobs {
+		starts = append(starts, slices.Concat(job.Ticks...)...)
+	}
+	for _, f := range faults {
+		if !f.Stall && !slices.ContainsFunc(starts, func(s JobStart) bool { return s.overlaps(f.Span) }) {
+			found = append(found, "no exec was running during "+f.Name)
+		}
+	}
+	return found
+}

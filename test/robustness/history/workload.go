@@ -1,0 +1,169 @@
+package history
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Count is a kind of event that a workload must cause.
+type Count string
+
+const (
+	Grants     Count = "grants"
+	Releases   Count = "confirmed releases"
+	HandOvers  Count = "hand-overs"         // grants to a waiter that had arrived during an earlier hold
+	Joins      Count = "joined holders"     // grants beside another holder
+	Refusals   Count = "refusals"           // because the lock was held
+	Linearized Count = "linearized claims"  // that checkLinearizability covers
+	Bystanders Count = "checked bystanders" // that no injected fault excuses
+	Failures   Count = "store failures"     // of acquisitions
+	Renewals   Count = "renewed locks"      // whose validity was extended
+	Patches    Count = "patches"            // that succeeded
+	Commands   Count = "commands"           // that exec ran
+	Resets     Count = "resets"             // after a grant
+	HalfCloses Count = "half-closes"        // of a request that got no grant
+)
+
+// Counts has the number of each kind of event.
+type Counts map[Count]int
+
+func (c Counts) String() string {
+	var parts []string
+	for _, count := range slices.Sorted(maps.Keys(c)) {
+		parts = append(parts, fmt.Sprint(c[count], " ", count))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// Workload is what a group of clients must have done, for the other checks to mean anything.
+type Workload struct {
+	KeyPrefix string
+	Minimums  Counts // for a nearby store without an outage
+}
+
+// checkWorkload finds a workload that did too little.
+func checkWorkload(h History) (found []Violation) {
+	for _, w := range h.Workloads {
+		counts := h.Counts(w.KeyPrefix)
+		for _, count := range slices.Sorted(maps.Keys(w.Minimums)) {
+			if want := h.minimum(w, count); counts[count] < want {
+				found = append(found, violation(nil, "the keys %s* had %d %s, want at least %d", w.KeyPrefix, counts[count], count, want))
+			}
+		}
+	}
+	return found
+}
+
+// minimum lowers a workload's minimum if the store is distant, or if it or the machine was
+// unavailable for a time. A minimum of grants never falls to 0.
+func (h History) minimum(w Workload, count Count) int {
+	const distant = 100 * time.Millisecond
+	general := faults(slices.DeleteFunc(slices.Clone(h.Faults), func(f Fault) bool { return f.Key != "" }))
+	outage := general.impact() == Outage
+
+	minimum := w.Minimums[count]
+	switch {
+	case outage && (count == Renewals || count == Linearized): // a few short outages can prevent them all
+		return 0
+	case h.Guarded && general.have(LosesData): // the guard can refuse locks for most of the scenario
+		minimum /= 10
+	case outage || h.RoundTrip >= distant:
+		minimum /= 3
+	}
+
+	if count == Grants {
+		return max(minimum, 1)
+	}
+	return minimum
+}
+
+// checkFaults finds that the faults of a proxy met no traffic. A single one may, for
+// example while its sidecar is paused. The helpers verify the faults of processes.
+func checkFaults(h History) (found []Violation) {
+	messages := make(map[string]int)
+	for _, f := range h.Faults {
+		if f.Proxy != "" {
+			messages[f.Proxy] += f.Messages
+		}
+	}
+
+	for _, proxy := range slices.Sorted(maps.Keys(messages)) {
+		if messages[proxy] == 0 {
+			found = append(found, violation(nil, "the faults of the %s affected no message", proxy))
+		}
+	}
+	return found
+}
+
+// Counts counts what happened on the keys with a prefix, without the final probes.
+func (h History) Counts(keyPrefix string) Counts {
+	h.Claims = slices.DeleteFunc(slices.Clone(h.Claims), func(c Claim) bool {
+		return !strings.HasPrefix(c.Key, keyPrefix) || c.acquire().Start > h.End
+	})
+
+	handedOver := make(map[int]bool)
+	joined := make(map[int]bool)
+	for earlier, later := range h.grantPairs {
+		holdEnd := h.promised(earlier).End
+		switch request := later.acquire(); {
+		case holdEnd > request.End:
+			joined[later.ID] = true
+		case holdEnd > request.Start && later.Wait > 0:
+			handedOver[later.ID] = true
+		}
+	}
+
+	counts := make(Counts)
+	for _, c := range h.Claims {
+		granted := c.Token != 0
+		for count, happened := range map[Count]bool{
+			Grants:     granted,
+			Releases:   granted && c.got(Release, http.StatusNoContent),
+			HandOvers:  handedOver[c.ID],
+			Joins:      joined[c.ID],
+			Refusals:   c.got(Acquire, http.StatusConflict),
+			Failures:   c.got(Acquire, http.StatusServiceUnavailable),
+			Renewals:   c.wasExtended(),
+			Patches:    c.got(Patch, http.StatusOK),
+			Commands:   c.has(Command),
+			Resets:     granted && c.has(Reset),
+			HalfCloses: !granted && c.has(HalfClose),
+		} {
+			if happened {
+				counts[count]++
+			}
+		}
+	}
+
+	for _, claims := range h.claimsByKey() {
+		if _, ok := h.operations(claims); ok {
+			counts[Linearized] += len(claims)
+		}
+	}
+
+	// A stall suspends the check of the bystanders, but is no fault of the workload.
+	h.Faults = slices.DeleteFunc(slices.Clone(h.Faults), func(f Fault) bool { return f.Stall })
+	if checked := len(h.undisturbedBystanders()); checked > 0 {
+		counts[Bystanders] = checked
+	}
+	return counts
+}
+
+func (c Claim) has(op Op) bool {
+	_, found := c.first(op)
+	return found
+}
+
+func (c Claim) got(op Op, status int) bool {
+	return slices.ContainsFunc(c.Events, func(e Event) bool { return e.Op == op && e.Status == status })
+}
+
+// wasExtended reports whether a later promise reached further than the first.
+func (c Claim) wasExtended() bool {
+	first := slices.IndexFunc(c.Events, func(e Event) bool { return e.ValidUntil != 0 })
+	return first >= 0 && slices.ContainsFunc(c.Events, func(e Event) bool { return e.ValidUntil > c.Events[first].ValidUntil })
+}

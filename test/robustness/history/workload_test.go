@@ -1,0 +1,121 @@
+package history
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+func (h History) expecting(minimums Counts) History {
+	h.End = at(100)
+	h.Workloads = []Workload{{KeyPrefix: "k", Minimums: minimums}}
+	return h
+}
+
+func (h History) throughProxy(proxy string, messages int) History {
+	h.Faults = append(slices.Clone(h.Faults), Fault{Proxy: proxy, Messages: messages})
+	return h
+}
+
+func workloadExamples() map[string][]example {
+	twoGrants := of(grant(1, 1, release(2)), grant(3, 2, release(4)))
+	guarded := twoGrants.under(Outage, LosesData, 5, 6)
+	guarded.Guarded = true
+	broken := twoGrants.under(Outage, Breaks, 5, 6)
+	broken.Faults[0].Key = "k"
+	distant := twoGrants
+	distant.RoundTrip = 200 * time.Millisecond
+	otherKey := grant(1, 1)
+	otherKey.Key = "other"
+	oneGrant := Counts{Grants: 1}
+
+	return map[string][]example{
+		"workload": {
+			{"enough", twoGrants.expecting(Counts{Grants: 2, Releases: 2}), false},
+			{"too few grants", twoGrants.expecting(Counts{Grants: 3}), true},
+			{"no hand-over", twoGrants.expecting(Counts{HandOvers: 1}), true},
+			{"unconfirmed release", of(grant(1, 1, response(Release, 2, 503))).expecting(Counts{Releases: 1}), true},
+			{"only another workload", of(otherKey).expecting(oneGrant), true},
+			{"only a final probe", of(grant(101, 1)).expecting(oneGrant), true},
+			{"a third in an outage", twoGrants.under(Outage, NoEffect, 5, 6).expecting(Counts{Grants: 6, Renewals: 6}), false},
+			{"less in an outage", twoGrants.under(Outage, NoEffect, 5, 6).expecting(Counts{Grants: 9}), true},
+			{"a third on a distant store", distant.expecting(Counts{Grants: 6}), false},
+			{"a third in a stall", twoGrants.stalled(5, 6).expecting(Counts{Grants: 6}), false},
+			{"a third under a survivable fault", twoGrants.under(Survivable, NoEffect, 5, 6).expecting(Counts{Grants: 6}), true},
+			{"a third with a break", broken.expecting(Counts{Grants: 6}), true},
+			{"a tenth with the guard", guarded.expecting(Counts{Grants: 20}), false},
+			{"nothing in an outage", of(refusal(1, 503)).under(Outage, NoEffect, 0, 100).expecting(oneGrant), true},
+		},
+		"faults": {
+			{"no proxy", twoGrants.under(Outage, NoEffect, 5, 6), false},
+			{"no message", twoGrants.throughProxy("network", 0), true},
+			{"one of two", twoGrants.throughProxy("network", 0).throughProxy("network", 1), false},
+			{"only another proxy", twoGrants.throughProxy("network", 1).throughProxy("other", 0), true},
+		},
+	}
+}
+
+func TestCounts(t *testing.T) {
+	shared := Terms{Limit: store.Shared}
+	bystander := grant(1, 1)
+	bystander.Bystander = true
+
+	for name, tt := range map[string]struct {
+		history History
+		count   Count
+		want    int
+	}{
+		"refusal is no grant":        {of(grant(1, 1), refusal(2, 409)), Grants, 1},
+		"refusal":                    {of(refusal(1, 409), refusal(2, 503)), Refusals, 1},
+		"failure":                    {of(refusal(1, 409), refusal(2, 503)), Failures, 1},
+		"retried release":            {of(grant(1, 1, response(Release, 2, 503), release(3))), Releases, 1},
+		"waiter of a held lock":      {of(grant(1, 1, release(3)), grant(4, 2).waitingSince(2)), HandOvers, 1},
+		"waiter of a free lock":      {of(grant(1, 1, release(2)), grant(4, 2).waitingSince(3)), HandOvers, 0},
+		"simultaneous readers":       {of(grant(1, 1).with(shared), grant(2, 2).with(shared)), Joins, 1},
+		"consecutive readers":        {of(grant(1, 1, release(2)).with(shared), grant(3, 2).with(shared)), Joins, 0},
+		"later validity":             {of(grant(1, 1, promise(Get, 5, 14))), Renewals, 1},
+		"same validity":              {of(grant(1, 1, promise(Get, 2, 10))), Renewals, 0},
+		"patches":                    {of(grant(1, 1, promise(Patch, 2, 3)), grant(4, 2, response(Patch, 5, 503))), Patches, 1},
+		"commands":                   {of(command(1, 2, 1), grant(3, 2)), Commands, 1},
+		"reset after a grant":        {of(grant(1, 1, response(Reset, 2, 0)), grant(11, 2)), Resets, 1},
+		"half-close after a grant":   {of(grant(1, 1, response(HalfClose, 2, 0))), HalfCloses, 0},
+		"key within the model":       {of(grant(1, 1), refusal(2, 409)), Linearized, 2},
+		"key with a waiter":          {of(grant(1, 1), refusal(2, 409).waitingSince(1)), Linearized, 0},
+		"bystander during a stall":   {of(bystander).stalled(0, 2), Bystanders, 1},
+		"bystander during an outage": {of(bystander).under(Outage, NoEffect, 0, 2), Bystanders, 0},
+	} {
+		if got := tt.history.expecting(nil).Counts("k")[tt.count]; got != tt.want {
+			t.Errorf("%s: %s = %d, want %d", name, tt.count, got, tt.want)
+		}
+	}
+}
+
+func TestJobWorkload(t *testing.T) {
+	jobs := []Job{{Period: time.Minute, Ticks: [][]JobStart{
+		{jobRun(1, 2, 0), jobExit(3, 0)},
+		{jobRun(61, 62, -1), jobRun(63, 64, 129), jobRun(65, 66, 0)},
+		{jobExit(121, 69)},
+	}}}
+	counts := Counts{Successes: 2, Takeovers: 1, FailedRuns: 1, KilledRuns: 1, Skips: 1}
+	if got := CountJobs(jobs); !maps.Equal(got, counts) {
+		t.Errorf("CountJobs = %v, want %v", got, counts)
+	}
+
+	for name, tt := range map[string]struct {
+		minimums Counts
+		fault    Fault
+		want     []string
+	}{
+		"enough":             {counts, Fault{Span: jobSpan(0, 2)}, nil},
+		"too few takeovers":  {Counts{Takeovers: 2}, Fault{Span: jobSpan(0, 2)}, []string{"1 takeovers, want at least 2"}},
+		"fault between runs": {counts, Fault{Span: jobSpan(10, 20), Name: "latency"}, []string{"no exec was running during latency"}},
+		"stall between runs": {counts, Fault{Span: jobSpan(10, 20), Stall: true}, nil},
+	} {
+		if got := CheckJobWorkload(jobs, []Fault{tt.fault}, tt.minimums); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}
