@@ -29,7 +29,7 @@ var networkFaults = []fault{
 	{name: "partial-partition", impact: history.Outage, inject: partitionPartially, proxy: network},
 }
 
-// addLatency raises the round trip to 50 to 200 ms, and by at least 50 ms.
+// addLatency raises the round trip by at least 50 ms, to at most the documented 200 ms.
 func addLatency(b *testbed, s step) {
 	const unit = 50 * time.Millisecond
 	roundTrip := max(time.Duration(1+s.choice%4)*unit, b.roundTrip+unit)

@@ -142,6 +142,9 @@ func generate(store storeKind, seed uint64) scenario {
 		if step.require != nil {
 			step.require(&s.options)
 		}
+		if step.name == "latency" {
+			s.roundTrip = min(s.roundTrip, 100*time.Millisecond) // so that the fault can raise it
+		}
 	}
 	return s
 }
