@@ -19,7 +19,7 @@ const (
 // the two after each step.
 func modelCases() []testCase {
 	var cases []testCase
-	for seed := range uint64(modelSeeds) {
+	for seed := uint64(1); seed <= modelSeeds; seed++ {
 		cases = append(cases, testCase{fmt.Sprint("the store matches the model with seed ", seed), func(t *test) {
 			run := &modelRun{test: t, random: rand.New(rand.NewPCG(seed, 0))}
 			for range modelSteps {
@@ -27,7 +27,7 @@ func modelCases() []testCase {
 				run.compare()
 			}
 			verify.AtLeast(t, "grants", len(run.fences), 10)
-			verify.AtLeast(t, "grants to waiters", run.handOvers, 3)
+			verify.AtLeast(t, "grants to waiters", run.handOvers, 5)
 		}})
 	}
 	return cases
