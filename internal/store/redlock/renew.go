@@ -4,15 +4,15 @@ import (
 	"context"
 	"time"
 
-	"github.com/locksidecar/locksidecar/internal/base/retry"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
 // Restoring a node's missing vote is retried for about 10 s. The retries start again if
 // a later renewal finds the vote still missing.
 const (
-	restoreBackoff  = 10 * time.Millisecond
-	restoreAttempts = 16
+	restoreBackoff    = 10 * time.Millisecond
+	maxRestoreBackoff = time.Second
+	restoreAttempts   = 16
 )
 
 // lease is the latest confirmation of a lock by a majority. It is immutable.
@@ -67,7 +67,7 @@ func (c *claim) recordLease(p *poll, confirms func(response) bool, fence store.F
 func (c *claim) restoreMissing(p *poll, votes []*vote, missing func(response) bool) {
 	check := func(r response) {
 		if v := votes[r.node]; missing(r) && v.restoring.CompareAndSwap(false, true) {
-			c.scheduleRestore(r.node, v, new(retry.Backoff), 0)
+			c.scheduleRestore(r.node, v, 0)
 		}
 	}
 	for _, r := range p.responses {
@@ -79,10 +79,10 @@ func (c *claim) restoreMissing(p *poll, votes []*vote, missing func(response) bo
 	}
 }
 
-func (c *claim) scheduleRestore(node int, v *vote, backoff *retry.Backoff, failures int) {
-	c.store.spawnAfter(backoff.Next(restoreBackoff), func() {
+func (c *claim) scheduleRestore(node int, v *vote, failures int) {
+	c.store.spawnAfter(min(restoreBackoff<<failures, maxRestoreBackoff), func() {
 		if err := c.restore(node, v); err != nil && failures+1 < restoreAttempts {
-			c.scheduleRestore(node, v, backoff, failures+1)
+			c.scheduleRestore(node, v, failures+1)
 			return
 		}
 		v.restoring.Store(false)
