@@ -115,7 +115,6 @@ require (
 	github.com/lib/pq v1.12.3 // indirect
 	github.com/liggitt/tabwriter v0.0.0-20181228230101-89fcab3d43de // indirect
 	github.com/lithammer/dedent v1.1.0 // indirect
-	github.com/locksidecar/locksidecar/client v0.0.0
 	github.com/magiconair/properties v1.8.7 // indirect
 	github.com/mattn/go-colorable v0.1.16 // indirect
 	github.com/mattn/go-isatty v0.0.24 // indirect
@@ -206,5 +205,3 @@ require (
 )
 
 replace github.com/locksidecar/locksidecar/release => ../release
-
-replace github.com/locksidecar/locksidecar/client => ../client
