@@ -153,3 +153,37 @@ func TestReleaseModeShutdownDoesNotScanAllLocksPerRelease(t *testing.T) {
 		wantAtMost(e, "bytes allocated during the shutdown", bytesToRelease(grants[100:200]), 3*normal)
 	})
 }
+
+func TestShutdownReleasesAllLocksIfTheStoreReturnsInTime(t *testing.T) {
+	for _, outage := range []time.Duration{time.Second, 1900 * time.Millisecond} {
+		simulateCase(t, outage.String(), func(e *env, s, _ *sidecar) {
+			for i := range 50 {
+				s.acquireAndClose(store.Key(fmt.Sprint(i)))
+			}
+			s.link.Inject(storeDown, "release")
+			time.AfterFunc(outage, func() { s.link.Inject(nil, "release") })
+
+			wantEqual(e, "Shutdown", s.shutDown(locker.ModeDrop), locker.Counts{Dropped: 50})
+		})
+	}
+}
+
+func TestShortShutdownRetriesEarlierReleases(t *testing.T) {
+	simulate(t, func(e *env, s, _ *sidecar) {
+		s.link.Inject(storeDown, "release")
+		for i := range 50 {
+			s.acquireAndClose(store.Key(fmt.Sprint(i)))
+		}
+		s.ReleaseWhere("", true)
+		e.advance(10 * time.Second) // the backoff reaches its maximum
+		s.link.Inject(nil, "release")
+
+		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
+		defer cancel()
+		s.Shutdown(ctx, locker.ModeRelease, 0)
+		s.stop()
+		for i := range 50 {
+			e.wantFree(store.Key(fmt.Sprint(i)))
+		}
+	})
+}
