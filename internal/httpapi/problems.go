@@ -93,6 +93,9 @@ func problemOf(err error) *problem {
 	}
 	if lost, ok := errors.AsType[*locker.LostError](err); ok {
 		p.Loss = wireLoss(lost)
+		if lost.Broken {
+			p.Detail = "stop the work; it was revoked with locksidecar break"
+		}
 	}
 	if unconfirmed, ok := errors.AsType[*locker.UnconfirmedError](err); ok {
 		roundedUp := unconfirmed.FreeWithin + time.Millisecond - 1

@@ -3,6 +3,7 @@ package locker
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/renewer"
@@ -63,10 +64,20 @@ const (
 	CauseMaxHold  Cause = "max_hold" // it reached its maximum hold
 	CauseShutdown Cause = "shutdown" // the sidecar stopped
 	CauseRevoked  Cause = "revoked"  // another client forced its release
+
+	// CauseBroken means that the key is blocked for the rest of the lock's TTL, so no work
+	// can overlap. Clients have always received CauseTaken for that, and still do.
+	CauseBroken Cause = "broken"
 )
 
-// Causes lists every Cause.
+// Causes lists every Cause of a LostError.
 var Causes = []Cause{CauseExpired, CauseTaken, CauseGone, CauseMaxHold, CauseShutdown, CauseRevoked}
+
+// ReportedCauses lists every Cause in the log and the metrics.
+var ReportedCauses = append(slices.Clone(Causes), CauseBroken)
+
+// foundInStore reports whether the store has said that the claim no longer holds the lock.
+func (c Cause) foundInStore() bool { return c == CauseTaken || c == CauseGone || c == CauseBroken }
 
 // causeOf maps a loss reported by the watchdog or the store to its Cause.
 func causeOf(err error) Cause {
@@ -75,6 +86,8 @@ func causeOf(err error) Cause {
 		return CauseExpired
 	case errors.Is(err, renewer.ErrMaxHold):
 		return CauseMaxHold
+	case errors.Is(err, store.ErrBroken):
+		return CauseBroken
 	case errors.Is(err, store.ErrTaken):
 		return CauseTaken
 	default:
@@ -87,6 +100,22 @@ type LostError struct {
 	Fence  store.Fence
 	Cause  Cause
 	LostAt time.Time
+	Broken bool // CauseTaken stands for CauseBroken
+}
+
+func newLostError(fence store.Fence, cause Cause, at time.Time) *LostError {
+	if cause == CauseBroken {
+		return &LostError{Fence: fence, Cause: CauseTaken, LostAt: at, Broken: true}
+	}
+	return &LostError{Fence: fence, Cause: cause, LostAt: at}
+}
+
+// reportedCause returns the cause for the log and the metrics.
+func (e *LostError) reportedCause() Cause {
+	if e.Broken {
+		return CauseBroken
+	}
+	return e.Cause
 }
 
 func (e *LostError) Error() string { return "the lock was lost: " + string(e.Cause) }

@@ -128,7 +128,7 @@ func (t *table) holderEntryLocked(c *claim, now clock.Instant) Entry {
 	}
 
 	entry := newEntry(c, StateLost, 0)
-	entry.Lost = &LostError{Fence: c.Fence, Cause: lost, LostAt: entry.At}
+	entry.Lost = newLostError(c.Fence, lost, entry.At)
 	return entry
 }
 

@@ -8,9 +8,11 @@ type Observer interface {
 	// Acquired reports the result of each Acquire.
 	Acquired(repeated bool, err error, waited time.Duration)
 	// Released reports the first attempt to release a held lock.
-	Released(result ReleaseResult, held time.Duration)
-	// Lost reports a lock that ended before its release.
-	Lost(cause Cause, held time.Duration)
+	Released(result ReleaseResult)
+	// Lost reports a lock that ended against its holder's will. It may be released too.
+	Lost(cause Cause)
+	// Held reports for how long a client held a lock, however that ended.
+	Held(duration time.Duration)
 	// Renewed reports an automatic renewal and the validity that was left.
 	Renewed(slack time.Duration)
 	// Orphan reports a value at a lock's key that has no TTL or an excessive one.

@@ -25,7 +25,7 @@ func TestObserverReceivesEachEventOnce(t *testing.T) {
 			s.acquire("k", owner("w1"))
 			e.wantHeldErr(s.tryAcquire("k"))
 		},
-		"acquired=2 handed_over=1 polled=1 released:released=1 woken=1": func(e *env, s, other *sidecar) {
+		"acquired=2 handed_over=1 held=1 polled=1 released:released=1 woken=1": func(e *env, s, other *sidecar) {
 			other.acquire("k")
 			waiter := s.enqueue("k")
 			s.enqueue("k").cancel()
@@ -38,19 +38,19 @@ func TestObserverReceivesEachEventOnce(t *testing.T) {
 		"acquired=1 released:given_back=1": func(_ *env, s, _ *sidecar) {
 			s.Disconnected(s.acquire("k").ID, locker.ClosedUndelivered)
 		},
-		"acquired=1 released:unbound=1": func(_ *env, s, _ *sidecar) {
+		"acquired=1 held=1 released:unbound=1": func(_ *env, s, _ *sidecar) {
 			s.acquireAndClose("k", bound)
 		},
-		"acquired=1 released:dropped=1": func(_ *env, s, _ *sidecar) {
+		"acquired=1 held=1 lost:shutdown=1 released:dropped=1": func(_ *env, s, _ *sidecar) {
 			s.acquire("k")
 			s.shutDown(locker.ModeDrop)
 		},
-		"acquired=1 lost:gone=1 released:not_ours=1": func(e *env, s, _ *sidecar) {
+		"acquired=1 held=1 lost:gone=1 released:not_ours=1": func(e *env, s, _ *sidecar) {
 			s.acquire("k")
 			e.server.Wipe()
 			e.wantLostErr(s.release("k"), locker.CauseGone)
 		},
-		"acquired=1 released:unconfirmed=1": func(e *env, s, _ *sidecar) {
+		"acquired=1 held=1 released:unconfirmed=1": func(e *env, s, _ *sidecar) {
 			s.acquire("k")
 			s.link.Inject(dropRequest)
 			e.wantUnconfirmedErr(s.release("k"))
@@ -60,7 +60,7 @@ func TestObserverReceivesEachEventOnce(t *testing.T) {
 			e.advance(time.Minute)
 			e.wantErr(s.release("k"), nil)
 		},
-		"acquired=1 lost:gone=1 renewed=1": func(e *env, s, _ *sidecar) {
+		"acquired=1 held=1 lost:gone=1 renewed=1": func(e *env, s, _ *sidecar) {
 			grant := s.acquire("k")
 			e.advance(11 * time.Second)
 

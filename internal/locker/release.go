@@ -138,6 +138,9 @@ func (t *table) acceptRelease(key store.Key, h Handle, options ReleaseOptions) (
 		t.releaseHeldLocked(c, ReleaseDone, now)
 		t.scheduleAfterNotifyLocked(c, now)
 	default:
+		if options.Force {
+			t.reportLossLocked(c, lostMessage, CauseRevoked, now)
+		}
 		t.releaseHeldLocked(c, ReleaseDone, now)
 		accepted.sendNow = true
 		accepted.attempt = t.beginReleaseLocked(c, now)
@@ -171,8 +174,7 @@ func (t *table) releaseLostLocked(c *claim, options ReleaseOptions, now clock.In
 // reservesKey reports whether the token of a lost claim may stay in the store for the
 // sake of its minimum hold.
 func (c *claim) reservesKey(now clock.Instant) bool {
-	cause := c.ended.loss.Cause
-	removed := c.ended.release.confirmed || cause == CauseTaken || cause == CauseGone
+	removed := c.ended.release.confirmed || c.ended.loss.Cause.foundInStore()
 	return !removed && c.minHoldLeft(now) > 0
 }
 
@@ -201,7 +203,15 @@ func (t *table) acceptReleases(owner string, all bool) []*claim {
 // events lead here: a client's request, the end of the lock's last connection, and a
 // shutdown. The caller sends or schedules the first attempt.
 func (t *table) releaseHeldLocked(c *claim, reason ReleaseResult, now clock.Instant) {
+	if reason != ReleaseUndelivered {
+		t.cfg.Observer.Held(now.Sub(c.GrantedAt))
+		if cause := c.held.stoppedBy; cause != "" {
+			t.reportLossLocked(c, lostMessage, cause, now)
+		}
+	}
+
 	t.endLocked(c, stateReleasing, now)
+	c.ended.release.wasHeld = true
 	c.ended.release.uncounted = reason
 
 	if reason == ReleaseDone {
@@ -214,6 +224,7 @@ func (t *table) releaseHeldLocked(c *claim, reason ReleaseResult, now clock.Inst
 
 // revokeLocked releases a lock without its holder's consent. Watchers see a loss.
 func (t *table) revokeLocked(c *claim, reason ReleaseResult, cause Cause, now clock.Instant) {
+	t.reportLossLocked(c, lostMessage, cause, now)
 	t.releaseHeldLocked(c, reason, now)
 	if len(c.watches) > 0 {
 		c.setLost(cause)

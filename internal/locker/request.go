@@ -29,6 +29,9 @@ type Request struct {
 	// connections, it is released when the last one closes.
 	Bound bool `json:"bound,omitempty"`
 
+	// StopMargin is set for a bound lock, which a restart does not recover.
+	StopMargin StopMargin `json:"-"`
+
 	// Explicit names the parameters that the client set. If the owner already holds
 	// the lock, these must match its grant.
 	Explicit []string `json:"-"`

@@ -11,6 +11,9 @@ var (
 	ErrGone        = errors.New("the key does not exist")
 	ErrKeyConflict = errors.New("the key holds a value that is not a lock")
 
+	// ErrBroken is the ErrTaken of a claim whose own tombstone, left by Break, blocks the key.
+	ErrBroken = fmt.Errorf("%w: the lock was broken", ErrTaken)
+
 	// ErrLimitUnsupported means that the store cannot count the holders of a semaphore.
 	ErrLimitUnsupported = errors.New("the store does not support semaphores")
 )

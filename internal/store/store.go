@@ -95,7 +95,8 @@ type Claim interface {
 	// ErrLimitUnsupported.
 	Acquire(ctx context.Context, minFence Fence) (AcquireResult, error)
 
-	// Renew extends the lock. ErrTaken and ErrGone mean that it is lost.
+	// Renew extends the lock. ErrTaken and ErrGone mean that it is lost. After a Break, the
+	// error of Renew and Release is also ErrBroken.
 	Renew(ctx context.Context, r Renewal) error
 
 	// Release removes the claim's lock or queue entry. A released lock stays unavailable

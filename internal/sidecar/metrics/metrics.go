@@ -139,10 +139,10 @@ func (m *Metrics) registerHoldMetrics(factory promauto.Factory) {
 			"given_back (the client never received the grant), not_ours (the lock was already lost), " +
 			"unconfirmed (the store did not confirm the release), dropped (released at shutdown).",
 	})
-	m.lost = newCounterVec(factory, "cause", locker.Causes, prometheus.CounterOpts{
+	m.lost = newCounterVec(factory, "cause", locker.ReportedCauses, prometheus.CounterOpts{
 		Name: "locksidecar_locks_lost_total",
-		Help: "Locks lost before their release, by cause: expired (not renewed in time), taken (another holder), " +
-			"gone (the key disappeared), max_hold, shutdown, revoked (released by force).",
+		Help: "Locks that ended against their holder's will, by cause: expired (not renewed in time), taken (another holder), " +
+			"gone (the key disappeared), max_hold, shutdown, revoked (released by force), broken (by locksidecar break).",
 	})
 	m.renewals = newCounterVec(factory, "result", []string{"ok", "failed", "lost"}, prometheus.CounterOpts{
 		Name: "locksidecar_renewals_total",

@@ -125,15 +125,12 @@ func TestAcquireResults(t *testing.T) {
 	wantChanged(t, m, want...)
 }
 
-func TestHoldTimeIsRecordedOnce(t *testing.T) {
+func TestEndsOfLocksAreRecorded(t *testing.T) {
 	m := New(idleConfig())
-	m.Released(locker.ReleaseDone, 2*time.Second)
-	m.Released(locker.ReleaseUnconfirmed, 2*time.Second)
-	m.Released(locker.ReleaseUndelivered, time.Hour) // never held by a client
-	m.Lost(locker.CauseGone, 5*time.Second)
-	m.Released(locker.ReleaseNotOurs, time.Hour) // Lost has recorded its hold time
-	wantChanged(t, m, "hold_seconds_count 3", "hold_seconds_sum 9", `locks_lost_total{cause="gone"} 1`, `releases_total{result="released"} 1`,
-		`releases_total{result="unconfirmed"} 1`, `releases_total{result="given_back"} 1`, `releases_total{result="not_ours"} 1`)
+	m.Held(5 * time.Second)
+	m.Lost(locker.CauseBroken)
+	m.Released(locker.ReleaseNotOurs)
+	wantChanged(t, m, "hold_seconds_count 1", "hold_seconds_sum 5", `locks_lost_total{cause="broken"} 1`, `releases_total{result="not_ours"} 1`)
 }
 
 func TestEventCounters(t *testing.T) {

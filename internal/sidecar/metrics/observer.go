@@ -65,21 +65,15 @@ var limitCodes = []string{
 func (m *Metrics) Refused(code string) { m.refusals.WithLabelValues(code).Inc() }
 
 // Released records a release.
-func (m *Metrics) Released(result locker.ReleaseResult, held time.Duration) {
+func (m *Metrics) Released(result locker.ReleaseResult) {
 	m.releases.WithLabelValues(string(result)).Inc()
-
-	// Skip the hold time of an undelivered lock, which no client held, and of a lost
-	// lock, for which Lost records it.
-	if result != locker.ReleaseUndelivered && result != locker.ReleaseNotOurs {
-		m.hold.Observe(held.Seconds())
-	}
 }
 
 // Lost records a lost lock.
-func (m *Metrics) Lost(cause locker.Cause, held time.Duration) {
-	m.lost.WithLabelValues(string(cause)).Inc()
-	m.hold.Observe(held.Seconds())
-}
+func (m *Metrics) Lost(cause locker.Cause) { m.lost.WithLabelValues(string(cause)).Inc() }
+
+// Held records the hold time of a lock that has ended.
+func (m *Metrics) Held(duration time.Duration) { m.hold.Observe(duration.Seconds()) }
 
 // Orphan records a value with a missing or implausible TTL at a lock's key.
 func (m *Metrics) Orphan() { m.orphans.Inc() }

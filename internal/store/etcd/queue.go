@@ -187,8 +187,12 @@ func (q *queue) position(name string) int {
 func (q *queue) contains(name string) bool { return q.position(name) >= 0 }
 
 // lossError returns the error for a claim that is not admitted.
-func (q *queue) lossError() error {
-	if q.head == nil || q.head.value.Waits {
+func (q *queue) lossError(token store.Token) error {
+	broken := func(e *entry) bool { return e.owner == token && e.value.Ended == store.LockBroken }
+	switch {
+	case slices.ContainsFunc(q.holders(), broken):
+		return store.ErrBroken
+	case q.head == nil || q.head.value.Waits:
 		return store.ErrGone
 	}
 	return store.ErrTaken

@@ -44,7 +44,7 @@ func (c *claim) release(ctx context.Context, minHoldEnd time.Time) (next store.T
 		case c.entry == nil && c.wasReleased(q, minHoldEnd):
 			return next, nil // only the response to the earlier attempt was lost
 		case c.entry == nil:
-			return next, q.lossError()
+			return next, q.lossError(c.Token())
 		}
 	}
 

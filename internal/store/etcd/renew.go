@@ -21,7 +21,7 @@ func (c *claim) Renew(ctx context.Context, r store.Renewal) error {
 				return err
 			}
 			if !c.admitted {
-				return q.lossError()
+				return q.lossError(c.Token())
 			}
 		}
 		if c.grant.fence != 0 && c.grant.created != c.entry.created {

@@ -104,7 +104,7 @@ func (c *claim) Restore(ctx context.Context, renewal store.Renewal, fence store.
 			l.holders = append(l.holders, g)
 		}
 		if g == nil {
-			return l.lossError()
+			return l.lossError(c.Token())
 		}
 
 		g.fence = max(g.fence, fence)
@@ -165,7 +165,7 @@ func (c *claim) leaveLocked(l *lock, minHold time.Duration) error {
 	case g == nil && l.released == c.Token() && (minHold == 0 || l.inMinHold()): // a retry after a lost response
 		return nil
 	case g == nil:
-		return l.lossError()
+		return l.lossError(c.Token())
 	case minHold > 0:
 		g.ended = store.LockMinHold
 		g.expires = l.now.Add(max(minHold, time.Millisecond))

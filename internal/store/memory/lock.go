@@ -73,7 +73,10 @@ func (l *lock) admits(limit store.Limit) bool {
 }
 
 // lossError returns the error for a claim that is not a holder.
-func (l *lock) lossError() error {
+func (l *lock) lossError(token store.Token) error {
+	if slices.ContainsFunc(l.holders, func(g *grant) bool { return g.owner == token && g.ended == store.LockBroken }) {
+		return store.ErrBroken
+	}
 	if l.free() {
 		return store.ErrGone
 	}

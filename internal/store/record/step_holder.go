@@ -93,7 +93,7 @@ func (s *step) extend(h *Holder, ttl time.Duration) {
 func (s *step) renew(token string, r store.Renewal) error {
 	h := s.find(token)
 	if h == nil || h.Offer || s.hasNoTTL() {
-		return s.lossError()
+		return s.lossError(token)
 	}
 
 	h.Note = r.Note
@@ -125,7 +125,7 @@ func (s *step) endGrant(token string, minHold time.Duration) error {
 	case h == nil && minHold == 0 && s.Released == token, h == nil && s.hasMinHold(token):
 		return nil // a retry after a lost response
 	case h == nil:
-		return s.lossError()
+		return s.lossError(token)
 	case minHold > 0:
 		h.Ended = store.LockMinHold
 		h.Until = s.time.minHold(minHold)
@@ -157,10 +157,13 @@ func (s *step) revoke(seen store.Token) (time.Duration, error) {
 			return s.time.left(h.Until), nil
 		}
 	}
-	return 0, s.lossError()
+	return 0, s.lossError(seen.Reveal())
 }
 
-func (s *step) lossError() error {
+func (s *step) lossError(token string) error {
+	if slices.ContainsFunc(s.Holders, func(h Holder) bool { return h.Token == token && h.Ended == store.LockBroken }) {
+		return store.ErrBroken
+	}
 	if len(s.Holders) == 0 {
 		return store.ErrGone
 	}

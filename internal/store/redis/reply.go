@@ -46,6 +46,8 @@ func (r reply) statusError() error {
 		return nil
 	case "taken":
 		return store.ErrTaken
+	case "broken":
+		return store.ErrBroken
 	case "gone":
 		return store.ErrGone
 	case "late":

@@ -240,8 +240,12 @@ func (p *poll) writeError() error {
 }
 
 // rejection returns the error of a node that rejected the request, preferably the head.
+// A break comes first, because a node that it missed knows nothing of it.
 func (p *poll) rejection() (err error) {
 	for i, r := range p.responses {
+		if errors.Is(r.err, store.ErrBroken) {
+			return r.err
+		}
 		if r.rejected() && (err == nil || i == p.head) {
 			err = r.err
 		}

@@ -61,14 +61,15 @@ func (c *Counts) WantAtLeast(t testing.TB, minimums map[string]int) {
 	}
 }
 
-func (c *Counts) Acquired(bool, error, time.Duration)              { c.Add("acquired") }
-func (c *Counts) Released(r locker.ReleaseResult, _ time.Duration) { c.Add("released:" + string(r)) }
-func (c *Counts) Lost(cause locker.Cause, _ time.Duration)         { c.Add("lost:" + string(cause)) }
-func (c *Counts) Renewed(time.Duration)                            { c.Add("renewed") }
-func (c *Counts) Orphan()                                          { c.Add("orphan") }
-func (c *Counts) WokenUp()                                         { c.Add("woken") }
-func (c *Counts) Polled()                                          { c.Add("polled") }
-func (c *Counts) HandedOver(time.Duration)                         { c.Add("handed_over") }
+func (c *Counts) Acquired(bool, error, time.Duration) { c.Add("acquired") }
+func (c *Counts) Released(r locker.ReleaseResult)     { c.Add("released:" + string(r)) }
+func (c *Counts) Lost(cause locker.Cause)             { c.Add("lost:" + string(cause)) }
+func (c *Counts) Held(time.Duration)                  { c.Add("held") }
+func (c *Counts) Renewed(time.Duration)               { c.Add("renewed") }
+func (c *Counts) Orphan()                             { c.Add("orphan") }
+func (c *Counts) WokenUp()                            { c.Add("woken") }
+func (c *Counts) Polled()                             { c.Add("polled") }
+func (c *Counts) HandedOver(time.Duration)            { c.Add("handed_over") }
 
 // Called counts nothing. Use storetest.Link to count store requests.
 func (c *Counts) Called(string, time.Duration, error) {}

@@ -75,7 +75,7 @@ var holderCases = []testCase{
 		readers := []store.Claim{t.hold(0, store.Shared), t.hold(0, store.Shared), t.hold(0, store.Shared)}
 		for _, c := range []store.Claim{readers[0], readers[2], readers[2]} {
 			t.breakGrant(c)
-			t.wantLost(c)
+			t.renew(c, longTTL, store.ErrBroken)
 		}
 		t.wantHeld(readers[1])
 		grants := t.wantStates(store.LockBroken, store.LockHeld, store.LockBroken)

@@ -188,8 +188,11 @@ var lockCases = []testCase{
 			}
 			t.wantInfo(t.inspect(key), store.LockBroken, longTTL)
 		}
-		t.renew(c, 10*longTTL, store.ErrTaken)
-		t.release(c, 0, store.ErrTaken)
+		t.renew(c, 10*longTTL, store.ErrBroken)
+		t.release(c, 0, store.ErrBroken)
+		if err := t.claim(0, store.ClaimSpec{}).Renew(t.context(), store.Renewal{}); !store.IsLoss(err) || errors.Is(err, store.ErrBroken) {
+			t.Errorf("Renew of another claim = %v, want a loss other than ErrBroken", err)
+		}
 		t.wantRefused(c)
 		info := t.inspect(key)
 		t.wantInfo(info, store.LockBroken, longTTL)

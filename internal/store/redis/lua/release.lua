@@ -1,6 +1,6 @@
 -- Releases the claim's grant or queue entry, and admits the waiters that then have room.
 --
--- Replies: ok | taken | gone. If an admitted waiter belongs to the calling process, its
+-- Replies: ok | taken | broken | gone. If an admitted waiter belongs to the calling process, its
 -- token and fence follow. The fence is 0 if the waiter has yet to accept the lock.
 
 -- These arguments are optional.
@@ -54,7 +54,7 @@ elseif held or not lock.holder and not record_key then -- the latter only checks
 end
 
 if not held then
-  status = lock.holder and 'taken' or 'gone'
+  status = loss_status(lock)
 end
 if not record_key then
   return {id, now, status}

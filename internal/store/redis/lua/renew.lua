@@ -1,6 +1,6 @@
 -- Renews the lock.
 --
--- Replies: ok | taken | gone | late
+-- Replies: ok | taken | broken | gone | late
 
 local ttl = ARGV[6] + 0 -- ms; 0 only verifies the value
 local note = ARGV[7]
@@ -61,7 +61,7 @@ elseif not restores or limit > 1 then
   if record_key then
     require_master()
   end
-  return {id, now, lock.holder and 'taken' or 'gone'}
+  return {id, now, loss_status(lock)}
 end
 
 -- The server may have lost the lock or its record, or have recorded a lower fence.

@@ -50,6 +50,20 @@ local function has_left(group)
   return redis.call('ZRANK', KEYS[9], token_end) or group and group.get(token .. '/broken')
 end
 
+-- loss_status returns the reply for a calling claim that does not hold the lock.
+local function loss_status(lock)
+  if not lock.holder then
+    return 'gone'
+  elseif lock.group then
+    return lock.group.get(token .. '/broken') and 'broken' or 'taken'
+  end
+
+  -- A tombstone names only the holder's label. The record has the token that it replaced.
+  local broken = record_key and string.sub(lock.holder, -8) == '/-broken'
+    and redis.call('HMGET', record_key, 'token')[1] == token
+  return broken and 'broken' or 'taken'
+end
+
 -- publish sends a message on the channel P<name>. It never fails.
 local function publish(name, message)
   local prefix = string.sub(lock_key, 1, #record_key - #'#grant:{}' - #lock_key)

@@ -1,0 +1,30 @@
+package api
+
+import (
+	"cmp"
+	"time"
+)
+
+// The client of a bound lock stops its work shortly before the validity ends. The sidecar
+// must know when, or it would take the release that follows for a voluntary one.
+
+const (
+	// HeaderKillAfter is set by exec to its --kill-after, or to KillAfterDefault. It only
+	// affects the log and the metrics.
+	HeaderKillAfter  = "Lock-Kill-After"
+	KillAfterDefault = "default"
+
+	// ExecOwnerPrefix begins the default owner of exec. It identifies versions up to 0.4.0,
+	// which do not set HeaderKillAfter.
+	ExecOwnerPrefix = "exec-"
+)
+
+// DefaultKillAfter returns how long before the end of the validity exec sends SIGTERM by
+// default. A renewal is due after TTL/3 and needs time for retries before then.
+func DefaultKillAfter(ttl, maxHold time.Duration) time.Duration {
+	return min(ttl/6, cmp.Or(maxHold, ttl)/6, 10*time.Second)
+}
+
+// StopMargin returns how long before the end of the validity the client libraries signal a
+// loss, at most. While the sidecar is draining, exec adds it to its own margin.
+func StopMargin(ttl time.Duration) time.Duration { return min(ttl/10, 500*time.Millisecond) }

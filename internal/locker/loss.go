@@ -1,0 +1,69 @@
+package locker
+
+import (
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/base/clock"
+)
+
+// Every grant that ends against its holder's will is logged and counted once, by
+// reportLossLocked. There are four ways to find such an end:
+//
+//   - The lease ends, or the sidecar leaves it to expire: loseLocked.
+//   - The sidecar releases the lock without its holder's consent: revokeLocked.
+//   - The holder stops its work before the lease ends, and then releases the lock: StopMargin.
+//   - The store's response to a release shows that the lock had been lost: finishRelease.
+
+// Log messages of a loss. Users search for their common beginning.
+const (
+	lostMessage          = "lock lost"
+	lostAtReleaseMessage = "lock lost: found at its release"
+)
+
+// StopMargin says how long before the end of a bound lock's validity its client stops
+// working. Such a client releases the lock while it is still valid, although it has lost
+// it. The margin only affects the log and the metrics. The zero value means never.
+type StopMargin struct {
+	Normal   time.Duration
+	Draining time.Duration // once the sidecar refuses new locks
+}
+
+// noteStopLocked records whether the client of a held claim has had to stop by now. It
+// must see each validity before a renewal replaces it, because a client does not resume.
+func (t *table) noteStopLocked(c *claim, now clock.Instant) {
+	margin := c.StopMargin.Normal
+	if t.refusal != nil {
+		margin = c.StopMargin.Draining
+	}
+	if margin == 0 || c.held.stoppedBy != "" || now.Add(margin) < min(c.ValidUntil, t.dropAt) {
+		return
+	}
+
+	switch {
+	case t.dropAt < c.ValidUntil:
+		c.held.stoppedBy = CauseShutdown
+	case c.Capped:
+		c.held.stoppedBy = CauseMaxHold
+	default:
+		c.held.stoppedBy = CauseExpired
+	}
+}
+
+// loseLocked ends a held claim against its client's will, and reports the loss.
+func (t *table) loseLocked(c *claim, cause Cause, now clock.Instant) {
+	t.expireLocked(c, cause, now)
+	t.cfg.Observer.Held(now.Sub(c.GrantedAt))
+	t.reportLossLocked(c, lostMessage, cause, now)
+}
+
+// reportLossLocked logs and counts the loss of a grant that ended at the given time, unless
+// it has done so before.
+func (t *table) reportLossLocked(c *claim, message string, cause Cause, endedAt clock.Instant) {
+	if c.lossReported {
+		return
+	}
+	c.lossReported = true
+
+	t.cfg.Observer.Lost(cause)
+	t.cfg.Log.Error(message, "key", c.Key, "fence", c.Fence, "owner", c.Owner, "held_for", endedAt.Sub(c.GrantedAt), "cause", cause)
+}
