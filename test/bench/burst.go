@@ -14,8 +14,8 @@ func burst(r *runner) (results []result) {
 	)
 	waiters := r.scaled(2000)
 
-	for _, store := range storeKinds {
-		d := store.start(r)
+	for _, store := range redisAndEtcd {
+		d := r.deploy(store)
 		sidecar := d.sidecars[0]
 		release := r.holdLock(d.sidecars[1], "burst")
 

@@ -56,10 +56,13 @@ func (r *runner) keysOnShard(master *process, shard int, prefix string, n int) (
 	return keys
 }
 
+// redisCluster is the masters of a Cluster, and two sidecars.
+type redisCluster struct{ servers, sidecars []*process }
+
 // hungShard compares the handovers on one shard before and while another shard hangs.
 func hungShard(r *runner) []result {
 	masters := r.startCluster()
-	d := deployment{masters, r.startSidecars(2, joinAddrs(masters), "LOCKSIDECAR_REDIS_MODE=cluster")}
+	d := redisCluster{masters, r.startSidecars(2, joinAddrs(masters), "LOCKSIDECAR_REDIS_MODE=cluster")}
 
 	usual := r.handoversBeside(d, 0, "usual-", func() {})
 
@@ -81,7 +84,7 @@ func hungShard(r *runner) []result {
 // handoversBeside queues a waiter for each of some locks and injects a fault. It then
 // releases the locks at a steady rate, while the waiters' sidecar keeps receiving requests
 // for the busy shard. The locks are on another shard.
-func (r *runner) handoversBeside(d deployment, busy int, prefix string, inject func()) []time.Duration {
+func (r *runner) handoversBeside(d redisCluster, busy int, prefix string, inject func()) []time.Duration {
 	const (
 		locks             = 40
 		requestsPerSecond = 120
@@ -90,22 +93,18 @@ func (r *runner) handoversBeside(d deployment, busy int, prefix string, inject f
 	keys := r.keysOnShard(d.servers[0], (busy+1)%clusterShards, prefix, locks)
 	busyKeys := r.keysOnShard(d.servers[0], busy, prefix, requestsPerSecond*int((locks*pause).Seconds()))
 
-	type grant struct {
-		at  time.Time
-		err error
-	}
 	var holders []worker
-	var grants []chan grant
+	var grants []chan grantTime
 	for _, key := range keys {
 		pair := r.contendingWorkers(d.sidecars, key, 2)
 		check(pair[0].Acquire())
 		holders = append(holders, pair[0])
 
-		granted := make(chan grant, 1)
+		granted := make(chan grantTime, 1)
 		grants = append(grants, granted)
 		go func() {
 			err := pair[1].Acquire()
-			granted <- grant{time.Now(), err}
+			granted <- grantTime{time.Now(), err}
 		}()
 	}
 	r.awaitWaiters(d.sidecars, locks)

@@ -75,6 +75,7 @@ func redlock(r *runner) []result {
 	stores := []*process{r.startRedis(), r.startRedis(), r.startRedis()}
 	addrs := []string{stores[0].addr, stores[1].addr, stores[2].addr}
 	sidecars := r.startSidecars(4, strings.Join(addrs, ","), redlockSettings...)
+	idle := r.startSidecars(1, strings.Join(addrs, ","), redlockSettings...)[0]
 	bare := r.startBareHandlers(1, "redsync", strings.Join(addrs, ","))[0]
 
 	// Connect for each measurement, since an unused connection times out.
@@ -97,5 +98,6 @@ func redlock(r *runner) []result {
 		many.result("Redlock (3 servers), throughput, 64 clients on separate keys", "redsync behind HTTP", rate),
 		manyInProcess.result("The same, against the library inside the client", "redsync", rate),
 		{name: "Redlock (3 servers), handover among 32 workers, p50", unit: "ms", value: median(p50)},
+		idle.idleMemory("Redlock, anonymous memory, idle"),
 	}
 }

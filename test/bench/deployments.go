@@ -3,42 +3,82 @@ package main
 import (
 	"fmt"
 	"strings"
-	"time"
+)
 
-	"golang.org/x/sys/unix"
+// backend is a running store.
+type backend struct {
+	settings []string // that make a sidecar use it
+
+	// The store's usage since its start.
+	bytes      func() float64 // exchanged with clients, in both directions
+	cpuSeconds func() float64
+	walBytes   func() float64 // nil except for PostgreSQL
+}
+
+// storeKind starts one of the stores.
+type storeKind struct {
+	name  string
+	start func(*runner) backend
+}
+
+var (
+	// redisAndEtcd keep a queue that can change without being rewritten.
+	redisAndEtcd = []storeKind{{"Redis", startRedisBackend}, {"Redlock", startRedlockBackend}, {"etcd", startEtcdBackend}}
+
+	postgresStore   = storeKind{"PostgreSQL", startPostgresBackend}
+	kubernetesStore = storeKind{"Kubernetes", startKubernetesBackend}
 )
 
 // deployment is a store with two sidecars.
 type deployment struct {
-	servers  []*process
+	backend
 	sidecars []*process
 }
 
-// storeKind starts a deployment of one store.
-type storeKind struct {
-	name  string
-	start func(*runner) deployment
+func (r *runner) deploy(kind storeKind) deployment {
+	b := kind.start(r)
+	return deployment{b, r.startSidecars(2, "", b.settings...)}
 }
 
-var storeKinds = []storeKind{
-	{"Redis", deployRedis},
-	{"Redlock", deployRedlock},
-	{"etcd", deployEtcd},
+func startRedisBackend(r *runner) backend { return r.redisBackend([]*process{r.startRedis()}) }
+
+func startRedlockBackend(r *runner) backend {
+	return r.redisBackend([]*process{r.startRedis(), r.startRedis(), r.startRedis()}, redlockSettings...)
 }
 
-func deployRedis(r *runner) deployment {
-	store, sidecars := r.startRedisAndSidecars(2)
-	return deployment{[]*process{store}, sidecars}
+func (r *runner) redisBackend(servers []*process, settings ...string) backend {
+	traffic := func(server *process) float64 {
+		stats := must(server.rdb.InfoMap(r.ctx, "stats").Result())["Stats"]
+		var received, sent float64
+		must(fmt.Sscan(stats["total_net_input_bytes"]+" "+stats["total_net_output_bytes"], &received, &sent))
+		return received + sent
+	}
+	return backend{
+		settings:   append([]string{"LOCKSIDECAR_REDIS_ADDRS=" + joinAddrs(servers)}, settings...),
+		bytes:      sumOver(servers, traffic),
+		cpuSeconds: sumOver(servers, (*process).cpuClock),
+	}
 }
 
-func deployRedlock(r *runner) deployment {
-	servers := []*process{r.startRedis(), r.startRedis(), r.startRedis()}
-	return deployment{servers, r.startSidecars(2, joinAddrs(servers), redlockSettings...)}
-}
-
-func deployEtcd(r *runner) deployment {
+func startEtcdBackend(r *runner) backend {
+	traffic := func(member *process) float64 {
+		return member.metric("etcd_network_client_grpc_received_bytes_total") + member.metric("etcd_network_client_grpc_sent_bytes_total")
+	}
 	members, addrs := r.startEtcd()
-	return deployment{members, r.startSidecars(2, "", "LOCKSIDECAR_ETCD_ADDRS="+addrs)}
+	return backend{
+		settings:   []string{"LOCKSIDECAR_ETCD_ADDRS=" + addrs},
+		bytes:      sumOver(members, traffic),
+		cpuSeconds: sumOver(members, (*process).cpuClock),
+	}
+}
+
+func sumOver(servers []*process, read func(*process) float64) func() float64 {
+	return func() (sum float64) {
+		for _, server := range servers {
+			sum += read(server)
+		}
+		return sum
+	}
 }
 
 func joinAddrs(servers []*process) string {
@@ -47,61 +87,4 @@ func joinAddrs(servers []*process) string {
 		addrs = append(addrs, server.addr)
 	}
 	return strings.Join(addrs, ",")
-}
-
-// storeUsage is what a store's servers used together during a time.
-type storeUsage struct {
-	bytes, cpuSeconds float64 // the traffic is that of clients, in both directions
-	duration          time.Duration
-}
-
-func (u storeUsage) plus(other storeUsage) storeUsage {
-	return storeUsage{u.bytes + other.bytes, u.cpuSeconds + other.cpuSeconds, u.duration + other.duration}
-}
-
-// above subtracts what an idle store would have used in the same time.
-func (u storeUsage) above(idle storeUsage) storeUsage {
-	scale := u.duration.Seconds() / idle.duration.Seconds()
-	return storeUsage{u.bytes - scale*idle.bytes, u.cpuSeconds - scale*idle.cpuSeconds, u.duration}
-}
-
-// startUsageMeter returns a function that reports a store's usage since. The CPU time
-// excludes the requests that read the traffic.
-func (r *runner) startUsageMeter(d deployment) func() storeUsage {
-	bytes := r.traffic(d)
-	cpu := d.cpuSeconds()
-	start := time.Now()
-
-	return func() storeUsage {
-		usage := storeUsage{duration: time.Since(start), cpuSeconds: d.cpuSeconds() - cpu}
-		usage.bytes = r.traffic(d) - bytes
-		return usage
-	}
-}
-
-func (r *runner) traffic(d deployment) (bytes float64) {
-	for _, server := range d.servers {
-		if server.rdb == nil {
-			bytes += server.metric("etcd_network_client_grpc_received_bytes_total")
-			bytes += server.metric("etcd_network_client_grpc_sent_bytes_total")
-			continue
-		}
-
-		stats := must(server.rdb.InfoMap(r.ctx, "stats").Result())["Stats"]
-		var received, sent float64
-		must(fmt.Sscan(stats["total_net_input_bytes"]+" "+stats["total_net_output_bytes"], &received, &sent))
-		bytes += received + sent
-	}
-	return bytes
-}
-
-// cpuSeconds reads the servers' CPU clocks, because /proc counts in steps of 10 ms.
-func (d deployment) cpuSeconds() (total float64) {
-	for _, server := range d.servers {
-		clock := int32(^server.cmd.Process.Pid<<3 | 2) // as clock_getcpuclockid(3) computes it
-		var used unix.Timespec
-		check(unix.ClockGettime(clock, &used))
-		total += time.Duration(used.Nano()).Seconds()
-	}
-	return total
 }

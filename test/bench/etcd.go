@@ -53,6 +53,7 @@ func (p *process) writes() float64 { return p.metric("etcd_server_proposals_appl
 func etcd(r *runner) []result {
 	_, addrs := r.startEtcd()
 	sidecars := r.startSidecars(4, "", "LOCKSIDECAR_ETCD_ADDRS="+addrs)
+	idle := r.startSidecars(1, "", "LOCKSIDECAR_ETCD_ADDRS="+addrs)[0]
 	handlers := r.startBareHandlers(4, "etcd", addrs)
 	one := r.compare(5, r.p50Of(r.uncontendedWorkers(sidecars[0], 1)), r.p50Of(r.uncontendedWorkers(handlers[0], 1)))
 	handover := func(workers []worker) func() float64 {
@@ -63,6 +64,7 @@ func etcd(r *runner) []result {
 	return []result{
 		one.result("etcd (3 members), one client, p50", "concurrency.Mutex behind HTTP", seconds),
 		contended.result("etcd, handover among 32 workers, p50", "concurrency.Mutex behind HTTP", seconds),
+		idle.idleMemory("etcd, anonymous memory, idle"),
 	}
 }
 

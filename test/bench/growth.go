@@ -12,15 +12,32 @@ const growthTTL = 15 * time.Second
 // load is a number of clients of one key.
 type load struct {
 	name    string
-	clients int // the smaller of the two numbers
+	clients int     // the smaller of the two numbers
+	target  float64 // for the cost of ten times as many, or 0
 
 	// arrive starts the clients, and returns a function that makes them leave.
 	arrive func(r *runner, d deployment, clients int) (leave func())
 }
 
-var loads = []load{
-	{"waiters", 200, arriveAsWaiters},
-	{"shared holders", 100, arriveAsHolders},
+var (
+	waiterLoad = load{"waiters", 200, maxGrowth, waitersEvery(time.Millisecond)}
+	holderLoad = load{"shared holders", 100, 0, arriveAsHolders}
+
+	// A Lease has at most 500 waiters, and a sidecar accepts 10 per second after the first 100.
+	leaseWaiterLoad = load{"waiters", 40, maxGrowth, waitersEvery(30 * time.Millisecond)}
+)
+
+func growth(r *runner) []result {
+	return r.measureGrowth(redisAndEtcd, []load{waiterLoad, holderLoad}, 4*r.interval())
+}
+
+func postgresGrowth(r *runner) []result {
+	return r.measureGrowth([]storeKind{postgresStore}, []load{waiterLoad}, 4*r.interval())
+}
+
+// kubernetesGrowth observes the idle API server for longer, because it has work every 10 s.
+func kubernetesGrowth(r *runner) []result {
+	return r.measureGrowth([]storeKind{kubernetesStore}, []load{leaseWaiterLoad}, 10*r.interval())
 }
 
 // trial is a load on its own deployment.
@@ -31,16 +48,16 @@ type trial struct {
 	idle, usage storeUsage
 }
 
-// growth measures what the clients of one key cost the store, from their arrival until the
-// last release. The trials arrive and leave in turn, and share the time between.
-func growth(r *runner) (results []result) {
+// measureGrowth measures what the clients of one key cost the store, from their arrival until
+// the last release. The trials arrive and leave in turn, and share the time between.
+func (r *runner) measureGrowth(stores []storeKind, loads []load, idleTime time.Duration) (results []result) {
 	var trials []*trial
-	for _, store := range storeKinds {
+	for _, store := range stores {
 		for _, small := range loads {
 			small.clients = r.scaled(small.clients)
 			large := small
 			large.clients *= 10
-			trials = append(trials, &trial{deployment: store.start(r), load: small}, &trial{deployment: store.start(r), load: large})
+			trials = append(trials, &trial{deployment: r.deploy(store), load: small}, &trial{deployment: r.deploy(store), load: large})
 		}
 	}
 
@@ -50,25 +67,25 @@ func growth(r *runner) (results []result) {
 		leave()
 	}
 	time.Sleep(r.interval())
-	for i, idle := range r.usageDuring(trials, 4*r.interval()) {
+	for i, idle := range usageDuring(trials, idleTime) {
 		trials[i].idle = idle
 	}
 
 	for _, t := range trials {
-		meter := r.startUsageMeter(t.deployment)
+		meter := t.startUsageMeter()
 		t.leave = t.arrive(r, t.deployment, t.clients)
 		t.usage = meter()
 	}
-	for i, staying := range r.usageDuring(trials, growthTTL) {
+	for i, staying := range usageDuring(trials, growthTTL) {
 		trials[i].usage = trials[i].usage.plus(staying)
 	}
 	for _, t := range trials {
-		meter := r.startUsageMeter(t.deployment)
+		meter := t.startUsageMeter()
 		t.leave()
 		t.usage = t.usage.plus(meter()).above(t.idle)
 	}
 
-	for _, store := range storeKinds {
+	for _, store := range stores {
 		for range loads {
 			results = append(results, growthResults(store.name, trials[0], trials[1])...)
 			trials = trials[2:]
@@ -77,10 +94,10 @@ func growth(r *runner) (results []result) {
 	return results
 }
 
-func (r *runner) usageDuring(trials []*trial, duration time.Duration) (usage []storeUsage) {
+func usageDuring(trials []*trial, duration time.Duration) (usage []storeUsage) {
 	var meters []func() storeUsage
 	for _, t := range trials {
-		meters = append(meters, r.startUsageMeter(t.deployment))
+		meters = append(meters, t.startUsageMeter())
 	}
 	time.Sleep(duration)
 	for _, meter := range meters {
@@ -97,16 +114,26 @@ func growthResults(store string, small, large *trial) []result {
 			value:    largeValue / smallValue,
 			detail:   fmt.Sprintf(format, largeValue),
 			baseline: fmt.Sprintf("%d %s: "+format, small.clients, small.name, smallValue),
+			target:   large.target,
 		}
 	}
-	return []result{
+
+	results := []result{
 		row("traffic", "%.2f MB", small.usage.bytes/1e6, large.usage.bytes/1e6),
 		row("CPU", "%.0f ms", small.usage.cpuSeconds*1e3, large.usage.cpuSeconds*1e3),
 	}
+	if large.walBytes != nil {
+		results = append(results, row("WAL", "%.2f MB", small.usage.walBytes/1e6, large.usage.walBytes/1e6))
+	}
+	return results
+}
+
+func waitersEvery(interval time.Duration) func(*runner, deployment, int) func() {
+	return func(r *runner, d deployment, clients int) func() { return r.arriveAsWaiters(d, clients, interval) }
 }
 
 // arriveAsWaiters queues writers and readers behind a holder. They leave by being served.
-func arriveAsWaiters(r *runner, d deployment, clients int) (leave func()) {
+func (r *runner) arriveAsWaiters(d deployment, clients int, interval time.Duration) (leave func()) {
 	release := r.holdLock(d.sidecars[0], "queue")
 
 	served := make(chan error, clients)
@@ -115,7 +142,7 @@ func arriveAsWaiters(r *runner, d deployment, clients int) (leave func()) {
 		form := fmt.Sprintf("%s&wait=4m&ttl=%v&shared=%t", owner, growthTTL, i%4 >= 2)
 		waiter := httpWorker{r.dial(d.sidecars[i%2].addr), request("POST", "/locks/queue", form), request("DELETE", "/locks/queue?"+owner, "")}
 		go func() { served <- acquireAndRelease(waiter) }()
-		time.Sleep(time.Millisecond)
+		time.Sleep(interval)
 	}
 	r.awaitQueue(d.sidecars[0], "queue", clients, func() int { return len(served) })
 

@@ -109,7 +109,7 @@ func held(r *runner) []result {
 	base := r.measureHolding(r.scaled(manyLocks))
 	tenfold := r.measureHolding(r.scaled(10 * manyLocks))
 	growth := func(name, format string, tenfold, base float64) result {
-		return result{name, "×", tenfold / base, fmt.Sprintf(format, tenfold), "10,000 locks: " + fmt.Sprintf(format, base)}
+		return result{name: name, unit: "×", value: tenfold / base, detail: fmt.Sprintf(format, tenfold), baseline: "10,000 locks: " + fmt.Sprintf(format, base)}
 	}
 
 	return []result{

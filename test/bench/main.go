@@ -40,19 +40,26 @@ var benchmarks = []benchmark{
 	{"kubernetes", kubernetes},
 	{"distant", distant},
 	{"killed", killed},
+	{"dead-waiters", deadWaiters},
 	{"growth", growth},
+	{"postgres-growth", postgresGrowth},
+	{"kubernetes-growth", kubernetesGrowth},
 	{"burst", burst},
 	{"hung-shard", hungShard},
 }
 
+// storeRows are what the name "stores" selects: the benchmarks that use PostgreSQL or Leases.
+var storeRows = []string{"postgres", "kubernetes", "dead-waiters", "postgres-growth", "kubernetes-growth"}
+
 func main() {
 	r := &runner{}
-	rows := flag.String("rows", "", "comma-separated `names` to measure (default all): "+strings.Join(benchmarkNames(benchmarks), ", "))
+	rows := flag.String("rows", "", "comma-separated `names` to measure (default all): "+strings.Join(benchmarkNames(benchmarks), ", ")+
+		"; stores is short for "+strings.Join(storeRows, ","))
 	flag.BoolVar(&r.short, "short", false, "run each benchmark briefly, as a smoke test")
 	flag.StringVar(&r.binary, "binary", "", "`path` of the locksidecar binary to measure (default: build the working tree)")
 	flag.StringVar(&r.baseline, "baseline", "", "`path` of a locksidecar binary to compare with; the rows are then "+strings.Join(benchmarkNames(versionBenchmarks), ", "))
 	flag.Parse()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal exits immediately
 	err := r.printTable(ctx, strings.FieldsFunc(*rows, func(c rune) bool { return c == ',' }))
@@ -67,6 +74,10 @@ func main() {
 func selectBenchmarks(benchmarks []benchmark, names []string) ([]benchmark, error) {
 	if len(names) == 0 {
 		return benchmarks, nil
+	}
+
+	if i := slices.Index(names, "stores"); i >= 0 {
+		names = slices.Concat(names[:i], storeRows, names[i+1:])
 	}
 
 	var selected []benchmark
@@ -88,7 +99,8 @@ func benchmarkNames(benchmarks []benchmark) (names []string) {
 }
 
 // printTable runs the benchmarks and prints their rows. It continues after a
-// failed benchmark and returns all errors at the end.
+// failed benchmark and returns all errors at the end. The comparisons with the
+// targets go to standard error, because the table is a page for users.
 func (r *runner) printTable(ctx context.Context, names []string) error {
 	available := benchmarks
 	if r.baseline != "" {
@@ -116,15 +128,23 @@ func (r *runner) printTable(ctx context.Context, names []string) error {
 	}
 
 	var failures []error
+	var verdicts []string
 	for _, b := range selected {
 		err := r.measure(ctx, func() {
 			for _, row := range b.measure(r) {
 				fmt.Print(row)
+				if row.target > 0 && !r.short {
+					verdicts = append(verdicts, row.verdict())
+				}
 			}
 		})
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", b.name, err))
 		}
+	}
+
+	if len(verdicts) > 0 {
+		fmt.Fprintf(os.Stderr, "\nTargets:\n%s\n", strings.Join(verdicts, "\n"))
 	}
 	return errors.Join(failures...)
 }

@@ -6,6 +6,12 @@ import (
 	"time"
 )
 
+// idleMemory reports the memory of a sidecar that has had no client, and has run for at least 8 s.
+func (p *process) idleMemory(name string) result {
+	anonymous, rss := p.memoryMiB()
+	return result{name: name, unit: "MiB", value: anonymous, detail: fmt.Sprintf("RSS %.2f MiB", rss), target: maxIdleMiB}
+}
+
 func memory(r *runner) []result {
 	store, sidecars := r.startRedisAndSidecars(2)
 	waiters := sidecars[0]
@@ -13,7 +19,7 @@ func memory(r *runner) []result {
 	n := r.scaled(2000)
 
 	time.Sleep(8 * r.interval()) // let the runtime return start-up memory to the OS
-	idle, rss := waiters.memoryMiB()
+	idle := waiters.idleMemory("Anonymous memory, idle")
 
 	for i := range 20 {
 		key := fmt.Sprint("held-", i)
@@ -31,7 +37,7 @@ func memory(r *runner) []result {
 		time.Sleep(r.interval())
 		for _, sidecar := range sidecars {
 			anonymous, _ := sidecar.memoryMiB()
-			perClient[sidecar] = append(perClient[sidecar], 1024*(anonymous-idle)/float64(n))
+			perClient[sidecar] = append(perClient[sidecar], 1024*(anonymous-idle.value)/float64(n))
 		}
 	}
 	r.awaitWaiters(sidecars, n)
@@ -43,7 +49,7 @@ func memory(r *runner) []result {
 		return result{name: name, unit: "KiB", value: median(samples), detail: fmt.Sprintf("peak %.0f KiB", slices.Max(samples))}
 	}
 	return []result{
-		{name: "Anonymous memory, idle", unit: "MiB", value: idle, detail: fmt.Sprintf("RSS %.2f MiB", rss)},
+		idle,
 		row("Anonymous memory per waiter, with 2,000", perClient[waiters]),
 		row("Anonymous memory per bound lock, with 2,000", perClient[bound]),
 	}

@@ -1,43 +1,104 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
-	"testing"
+	"math"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
 )
 
+// startPostgres starts a server whose commits wait for the disk.
+func (r *runner) startPostgres() *postgrestest.Server {
+	return postgrestest.Start(r.owner(), "fsync=on")
+}
+
+func postgresSetting(addr string) string { return "LOCKSIDECAR_POSTGRES_URL=" + postgrestest.URL(addr) }
+
+func startPostgresBackend(r *runner) backend {
+	server := r.startPostgres()
+	proxy := r.startCountingProxy(server.Addr())
+
+	// A new connection for each reading would add to the server's CPU time.
+	admin := must(pgx.Connect(r.ctx, server.AdminURL()))
+	r.owner().Cleanup(func() { _ = admin.Close(context.Background()) })
+
+	return backend{
+		settings:   []string{postgresSetting(proxy.addr)},
+		bytes:      proxy.traffic,
+		cpuSeconds: func() float64 { return cpuWithChildren(server.PID()) },
+		walBytes: func() (position float64) {
+			check(admin.QueryRow(r.ctx, "SELECT (pg_current_wal_insert_lsn() - '0/0')::float8").Scan(&position))
+			return position
+		},
+	}
+}
+
 func postgres(r *runner) []result {
-	t := new(postgresTB)
-	defer t.cleanUp()
-	url := postgrestest.Start(t, "fsync=on").URL() // both sides commit synchronously
+	const baseline = "INSERT and DELETE behind HTTP"
+	server := r.startPostgres()
+	sidecars := r.startSidecars(3, "", postgresSetting(server.Addr()))
+	handlers := r.startBareHandlers(2, "lock-table", server.URL())
 
-	sidecars := r.startSidecars(2, "", "LOCKSIDECAR_POSTGRES_URL="+url)
-	handler := r.startBareHandlers(1, "lock-table", url)[0]
-	one := r.compare(9, r.p50Of(r.uncontendedWorkers(sidecars[0], 1)), r.p50Of(r.uncontendedWorkers(handler, 1)))
+	one := r.compare(9, r.p50Of(r.uncontendedWorkers(sidecars[0], 1)), r.p50Of(r.uncontendedWorkers(handlers[0], 1)))
+	idle := sidecars[2].idleMemory("PostgreSQL, anonymous memory, idle")
+	inTurns := r.compare(5, r.p50Of([]worker{r.inTurns(sidecars[:2])}), r.p50Of([]worker{r.inTurns(handlers)}))
 
-	idle, rss := sidecars[1].memoryMiB() // it has been idle during the comparison
+	// The proxy would add to the times above.
+	proxy := r.startCountingProxy(server.Addr())
+	counted := r.startSidecars(2, "", postgresSetting(proxy.addr))
+
 	return []result{
-		one.result("PostgreSQL, one client, p50", "INSERT and DELETE behind HTTP", seconds),
-		{name: "PostgreSQL, anonymous memory, idle", unit: "MiB", value: idle, detail: fmt.Sprintf("RSS %.2f MiB", rss)},
+		one.result("PostgreSQL, one client, p50", baseline, seconds),
+		inTurns.result("PostgreSQL, a key that another sidecar used last, p50", baseline, seconds),
+		{
+			name:     "PostgreSQL, a key that another sidecar used last: round trips",
+			unit:     "per cycle",
+			value:    r.roundTripsPerCycle(proxy, r.inTurns(counted)),
+			baseline: fmt.Sprint("the same sidecar: ", r.roundTripsPerCycle(proxy, r.inTurns(counted[:1]))),
+			target:   maxPostgresRoundTrips,
+		},
+		idle,
 	}
 }
 
-// postgresTB has the methods of [testing.TB] that postgrestest calls.
-type postgresTB struct {
-	testing.TB
-	cleanups []func()
-}
-
-func (*postgresTB) Helper()                             {}
-func (*postgresTB) Fatal(args ...any)                   { check(errors.New(fmt.Sprint(args...))) }
-func (*postgresTB) Fatalf(format string, args ...any)   { check(fmt.Errorf(format, args...)) }
-func (t *postgresTB) Errorf(format string, args ...any) { t.Fatalf(format, args...) }
-func (t *postgresTB) Cleanup(f func())                  { t.cleanups = append(t.cleanups, f) }
-
-func (t *postgresTB) cleanUp() {
-	for _, f := range t.cleanups {
-		defer f()
+// roundTripsPerCycle returns the mean, rounded so that an occasional health check does not count.
+func (r *runner) roundTripsPerCycle(proxy *countingProxy, w worker) float64 {
+	run := func(cycles int) {
+		for range cycles {
+			check(acquireAndRelease(w))
+		}
 	}
+	run(10) // the sidecars connect
+
+	cycles := r.scaled(400)
+	before := proxy.roundTrips.Load()
+	run(cycles)
+	return math.Round(10*float64(proxy.roundTrips.Load()-before)/float64(cycles)) / 10
 }
+
+// rotation is a worker that uses the next of its workers for each cycle.
+type rotation struct {
+	workers []worker
+	cycles  int
+}
+
+// inTurns returns a worker that locks one key through each of the servers in turn.
+func (r *runner) inTurns(servers []*process) worker {
+	w := new(rotation)
+	for _, server := range servers {
+		w.workers = append(w.workers, r.uncontendedWorkers(server, 1)...)
+	}
+	return w
+}
+
+func (w *rotation) current() worker { return w.workers[w.cycles%len(w.workers)] }
+
+func (w *rotation) Acquire() error {
+	w.cycles++
+	return w.current().Acquire()
+}
+
+func (w *rotation) Release() error { return w.current().Release() }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -27,8 +28,9 @@ type runner struct {
 	short    bool
 
 	// The state of the current benchmark.
-	ctx     context.Context
-	running []*process
+	ctx      context.Context
+	running  []*process
+	cleanups []func() // of the tests' servers
 }
 
 // build builds the working tree with the release flags.
@@ -101,12 +103,21 @@ func (r *runner) await(p *process) *process {
 	}
 }
 
+// kill sends SIGKILL and waits for the process to exit.
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill() // fails if the process has already exited
+	<-p.exited
+}
+
 func (r *runner) stopAll() {
 	for _, p := range r.running {
-		_ = p.cmd.Process.Kill() // fails if the process has already exited
-		<-p.exited
+		p.kill()
+	}
+	for _, cleanUp := range slices.Backward(r.cleanups) {
+		cleanUp()
 	}
 	r.running = nil
+	r.cleanups = nil
 }
 
 // startRedis starts a Redis server without persistence.

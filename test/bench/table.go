@@ -19,7 +19,8 @@ type result struct {
 	name             string
 	unit             string
 	value            float64
-	detail, baseline string // absolute values, shown next to the result
+	detail, baseline string  // absolute values, shown next to the result
+	target           float64 // the highest acceptable value, or 0; the table does not show it
 }
 
 func (f result) String() string {
@@ -46,7 +47,7 @@ func (p comparison) ratios() []float64 {
 }
 
 func (p comparison) result(name, baseline string, format func(float64) string) result {
-	return result{name, "×", p.ratio(), format(median(p.subject)), baseline + ": " + format(median(p.baseline))}
+	return result{name: name, unit: "×", value: p.ratio(), detail: format(median(p.subject)), baseline: baseline + ": " + format(median(p.baseline))}
 }
 
 func seconds(v float64) string { return time.Duration(v * 1e9).Round(time.Microsecond).String() }

@@ -148,6 +148,9 @@ func (s *Server) AwaitReady() {
 	}
 }
 
+// PID returns the process ID of the running server.
+func (s *Server) PID() int { return s.cmd.Process.Pid }
+
 // Kill sends SIGKILL and waits for the process to exit. It is idempotent.
 func (s *Server) Kill() {
 	if s.cmd == nil {

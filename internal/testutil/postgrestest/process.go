@@ -108,6 +108,9 @@ func (p *process) spawn(program string, args ...string) {
 	}()
 }
 
+// PID returns the ID of the running server's main process.
+func (p *process) PID() int { return p.cmd.Process.Pid }
+
 // signal sends a signal to the server's main process, unless it has exited.
 func (p *process) signal(sig syscall.Signal) { _ = p.cmd.Process.Signal(sig) }
 

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+const deadWaiterCount = 20
+
+// doomedQueue is a held lock with a live waiter behind the waiters that will be killed.
+type doomedQueue struct {
+	release func()
+	doomed  []*process
+	granted chan grantTime // to the live waiter
+}
+
+type grantTime struct {
+	at  time.Time
+	err error
+}
+
+// deadWaiters measures the handover past waiters whose sidecars were killed just before the
+// release. The stores mostly wait for timeouts, so all are measured at once.
+func deadWaiters(r *runner) (results []result) {
+	stores := slices.Concat(redisAndEtcd, []storeKind{postgresStore, kubernetesStore})
+	var queues []doomedQueue
+	for _, store := range stores {
+		queues = append(queues, r.startDoomedQueue(r.deploy(store)))
+	}
+	time.Sleep(2 * time.Second) // on etcd, a waiter keeps its place for a TTL if it dies in its first second
+
+	var released []time.Time
+	for _, q := range queues {
+		for _, sidecar := range q.doomed {
+			sidecar.kill()
+		}
+		released = append(released, time.Now())
+		q.release()
+	}
+
+	for i, q := range queues {
+		grant := <-q.granted
+		check(grant.err)
+		results = append(results, result{
+			name:   fmt.Sprintf("%s, handover after %d waiting sidecars were killed", stores[i].name, deadWaiterCount),
+			unit:   "s",
+			value:  grant.at.Sub(released[i]).Seconds(),
+			target: maxDeadWaiterSeconds,
+		})
+	}
+	return results
+}
+
+func (r *runner) startDoomedQueue(d deployment) doomedQueue {
+	const key = "leader"
+	q := doomedQueue{
+		release: r.holdLock(d.sidecars[0], key),
+		doomed:  r.startSidecars(deadWaiterCount, "", d.settings...),
+		granted: make(chan grantTime, 1),
+	}
+
+	workers := r.contendingWorkers(append(slices.Clone(q.doomed), d.sidecars[1]), key, deadWaiterCount+1)
+	answered := make(chan error, deadWaiterCount)
+	for _, w := range workers[:deadWaiterCount] {
+		go func() { answered <- w.Acquire() }()
+	}
+	r.awaitQueue(d.sidecars[0], key, deadWaiterCount, func() int { return len(answered) })
+
+	go func() {
+		err := workers[deadWaiterCount].Acquire()
+		q.granted <- grantTime{time.Now(), err}
+	}()
+	r.awaitQueue(d.sidecars[0], key, deadWaiterCount+1, func() int { return len(answered) + len(q.granted) })
+
+	if len(answered) > 0 {
+		check(errors.Join(errors.New("a waiter left the queue before it was killed"), <-answered))
+	}
+	return q
+}
