@@ -185,6 +185,16 @@ func Overlap(events []Event) time.Duration {
 	return longest
 }
 
+// Gaps returns the times for which a lock had no holder between two holds. The events must
+// be those of one exclusive lock.
+func Gaps(events []Event) (gaps []time.Duration) {
+	holds := Holds(events)
+	for i := 1; i < len(holds); i++ {
+		gaps = append(gaps, holds[i].From.Sub(holds[i-1].To))
+	}
+	return gaps
+}
+
 // MaxHolders returns the largest number of simultaneous holds of one key.
 func MaxHolders(events []Event) int {
 	holds := Holds(events)

@@ -3,6 +3,7 @@ package journal_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,13 @@ func read(t *testing.T, text string) []journal.Event {
 		t.Fatal(err)
 	}
 	return events
+}
+
+func TestGaps(t *testing.T) {
+	events := read(t, "10 enter k 1 a\n20 exit k 1 a\n25 enter k 2 b\n30 beat k 2 b\n50 start - 0 c\n90 enter k 3 c\n")
+	if got, want := journal.Gaps(events), []time.Duration{5, 60}; !slices.Equal(got, want) {
+		t.Errorf("Gaps() = %v, want %v", got, want)
+	}
 }
 
 func TestCheck(t *testing.T) {
