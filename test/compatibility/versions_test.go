@@ -1,9 +1,7 @@
 package compatibility
 
 import (
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -18,20 +16,11 @@ type version struct {
 	binary string // empty until it is built
 }
 
-func git(args ...string) error {
-	// safe.directory lets git read a checkout that another user owns.
-	options := []string{"-C", sidecartest.Root, "-c", "safe.directory=" + sidecartest.Root}
-	if out, err := exec.Command("git", append(options, args...)...).CombinedOutput(); err != nil {
-		return fmt.Errorf("git %s: %w: %s", args[0], err, out)
-	}
-	return nil
-}
-
 func (v *version) sourceDir() string {
 	if v.commit == "" {
 		return sidecartest.Root
 	}
-	return filepath.Join(sidecartest.Root, "bin", "test", v.commit)
+	return sidecartest.SourceDir(v.commit)
 }
 
 // build builds the binary once. It must not be called from a parallel test.
@@ -45,40 +34,10 @@ func (v *version) build(t *testing.T) {
 		return
 	}
 
-	if err := git("cat-file", "-e", v.commit+"^{commit}"); err != nil {
-		t.Fatalf("commit %s is not available; use a full clone or run git fetch --unshallow: %v", v.commit, err)
-	}
-	if err := v.extractSource(); err != nil {
-		t.Fatal(err)
-	}
-
 	var err error
-	if v.binary, err = sidecartest.Build(v.sourceDir(), v.name); err != nil {
+	if v.binary, err = sidecartest.BuildCommit(v.commit, v.name); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// extractSource creates the source directory if it does not exist. It renames
-// the directory into place, so an interrupted run leaves no incomplete tree.
-func (v *version) extractSource() error {
-	if _, err := os.Stat(v.sourceDir()); err == nil {
-		return nil
-	}
-
-	partial := v.sourceDir() + ".part"
-	if err := os.MkdirAll(partial, 0o755); err != nil {
-		return err
-	}
-
-	archive := v.sourceDir() + ".tar"
-	defer os.Remove(archive)
-	if err := git("archive", "-o", archive, v.commit); err != nil {
-		return err
-	}
-	if out, err := exec.Command("tar", "-xf", archive, "-C", partial).CombinedOutput(); err != nil {
-		return fmt.Errorf("tar: %w: %s", err, out)
-	}
-	return os.Rename(partial, v.sourceDir())
 }
 
 // readFile returns a file of the version's source tree.
