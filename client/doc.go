@@ -26,4 +26,7 @@
 //
 // Use [errors.Is] with [ErrHeld], [ErrLost], [ErrUnavailable] and [ErrInvalid]. An [*Error]
 // has the sidecar's code and detail.
+//
+// A call that waits out an outage logs its start and its end with the default logger of
+// [log/slog].
 package client

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"time"
 )
@@ -25,6 +26,10 @@ const (
 // whether work was called. Errors are those of [Client.Do], and [ErrUnavailable] with ran set
 // if the success could not be recorded within a minute. After any error, and after a crash
 // just before the record, the work can run again.
+//
+// Work that stops before it is complete must return an error, also if its context was
+// canceled: the sidecar decides whether the lock was held to the end. Commit any transaction
+// before work returns, because a later rollback does not undo the record.
 func (c *Client) Once(ctx context.Context, key, id string, work Work, options ...Option) (ran bool, err error) {
 	s := newSettings(options)
 	s.params.Set("id", id)
@@ -59,7 +64,10 @@ func (l *Lock) releaseAsDone(keep *time.Duration) error {
 	}
 
 	recorded := false
-	err := l.finish(func() error {
+	err := l.finish(func(loss error) error {
+		if loss != nil && !l.outlasted(loss) {
+			return loss
+		}
 		recorded = true
 		return l.record(params)
 	})
@@ -67,6 +75,46 @@ func (l *Lock) releaseAsDone(keep *time.Duration) error {
 		return l.Err() // the work has released the lock itself
 	}
 	return err
+}
+
+// outlasted reports whether the sidecar has kept the lock beyond a loss that only this
+// client's timer has declared, as happens while this process is paused.
+func (l *Lock) outlasted(loss error) bool {
+	lost, _ := asType[*Error](loss)
+	if lost.Cause != "expired" && lost.Cause != "shutdown" {
+		return false
+	}
+
+	// A lock that is really ending is still valid for the margin. Its work was told to stop.
+	current, err := l.client.check(l.stream.grant)
+	return err == nil && millis(current.ValidForMS) > 2*l.margin
+}
+
+// check asks the sidecar for the validity of a grant. That needs no store request.
+func (c *Client) check(granted grant) (validity, error) {
+	ctx, cancel := c.withTimeout(context.Background(), releaseTimeout)
+	defer cancel()
+
+	var current validity
+	_, err := c.call(ctx, http.MethodGet, "/locks/"+granted.Key, granted.handle(), &current)
+	return current, err
+}
+
+// prepareRecord makes sure that a connection for the record is open for as long as the stream
+// is read. If it fails, the work must not start.
+func (c *Client) prepareRecord(stream *Stream) error {
+	if c.calls.isEmpty() || c.calls.claimRefresh() {
+		if _, err := c.check(stream.grant); errors.As(err, new(*UnreachableError)) {
+			return err
+		}
+	}
+
+	stream.events.onLine = func() {
+		if c.calls.claimRefresh() {
+			go func() { _, _ = c.check(stream.grant) }()
+		}
+	}
+	return nil
 }
 
 // record repeats the release until its outcome is known.

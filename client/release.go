@@ -21,18 +21,23 @@ const (
 //
 // Its only error is [ErrLost], for a loss at any time since the lock was acquired. If the
 // store does not confirm the release, the sidecar keeps trying until the lock expires.
-func (l *Lock) Release() error { return l.finish(l.releasePlain) }
-
-// finish ends the work, sends the release unless the lock was lost, and closes the stream.
-func (l *Lock) finish(release func() error) error {
-	l.releaseOnce.Do(func() {
-		l.releaseErr = l.endWork()
-		if l.releaseErr == nil {
-			l.releaseErr = release()
+func (l *Lock) Release() error {
+	return l.finish(func(loss error) error {
+		if loss != nil || l.stream == nil {
+			return loss
 		}
+		return l.releasePlain()
+	})
+}
 
-		l.stream.Close()
-		<-l.streamEnded
+// finish ends the work, calls release with any loss so far, and closes the stream.
+func (l *Lock) finish(release func(loss error) error) error {
+	l.releaseOnce.Do(func() {
+		l.releaseErr = release(l.endWork())
+		if l.stream != nil {
+			l.stream.Close()
+			<-l.streamEnded
+		}
 	})
 	return l.releaseErr
 }

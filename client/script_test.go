@@ -53,14 +53,19 @@ func (s *scriptedSidecar) received(method string) []url.Values {
 }
 
 func (s *scriptedSidecar) grantAndHang(w http.ResponseWriter, r *http.Request) {
-	writeEvent(w, "held", s.validFor)
+	writeEvent(w, r, "held", s.validFor)
 	<-r.Context().Done()
 	s.closed <- struct{}{}
 }
 
-func writeEvent(w http.ResponseWriter, kind string, validFor time.Duration) {
-	fmt.Fprintf(w, "event: %s\ndata: {\"key\":\"k\",\"fencing_token\":7,\"valid_for_ms\":%d,\"valid_until_boottime_ms\":%d}\n\n",
-		kind, validFor.Milliseconds(), (now() + validFor).Milliseconds())
+// writeEvent writes an event for the key and owner of the request.
+func writeEvent(w http.ResponseWriter, r *http.Request, kind string, validFor time.Duration) {
+	key := "k"
+	if id := r.FormValue("id"); id != "" {
+		key += "@" + id
+	}
+	fmt.Fprintf(w, "event: %s\ndata: {\"key\":%q,\"owner\":%q,\"fencing_token\":7,\"valid_for_ms\":%d,\"valid_until_boottime_ms\":%d}\n\n",
+		kind, key, r.FormValue("owner"), validFor.Milliseconds(), (now() + validFor).Milliseconds())
 	_ = http.NewResponseController(w).Flush()
 }
 

@@ -3,15 +3,38 @@ package client
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"unicode/utf16"
 )
 
 var trailingBlankLines = regexp.MustCompile(`[\r\n]\s*$`)
+
+// tokenFile is a file with the API token.
+type tokenFile struct {
+	path   string
+	latest atomic.Pointer[string]
+}
+
+// read returns the current token, or the previous one if no file descriptor is free.
+func (f *tokenFile) read() (string, error) {
+	token, err := readToken(f.path)
+	if err == nil {
+		f.latest.Store(&token)
+	}
+
+	exhausted := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	if latest := f.latest.Load(); exhausted && latest != nil {
+		return *latest, nil
+	}
+	return token, err
+}
 
 // readText returns a file's content. A byte order mark selects UTF-8 or UTF-16, which
 // Windows editors and PowerShell write. Without one, the bytes are unchanged.

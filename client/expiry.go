@@ -1,0 +1,25 @@
+package client
+
+// expiryCause finds out why a validity is going to end. The client's timer fires before the
+// sidecar names the cause, and the event draining does not tell a shutdown from a drain.
+type expiryCause struct {
+	latest    grant
+	draining  bool
+	shortened bool // by a shutdown
+}
+
+func (e *expiryCause) observe(event Event) {
+	if event.Kind == "draining" {
+		e.draining = true
+		e.shortened = e.shortened || event.fields.ValidUntilBoottimeMS < e.latest.ValidUntilBoottimeMS
+	}
+	e.latest = event.fields
+}
+
+func (e *expiryCause) String() string {
+	hasOtherCause := e.latest.State == "at_risk" || e.latest.MaxHoldMS > 0
+	if e.shortened || e.draining && !hasOtherCause {
+		return "shutdown"
+	}
+	return "expired"
+}
