@@ -1,3 +1,10 @@
+declare global {
+  // Declared here too, so that the package needs no particular `lib` setting.
+  interface SymbolConstructor {
+    readonly asyncDispose: unique symbol;
+  }
+}
+
 export interface ClientOptions {
   /** `http://host:port` or `unix:///path`. Default: `LOCKSIDECAR_URL`, or `http://127.0.0.1:5625`. */
   url?: string;
@@ -40,12 +47,20 @@ export interface Lock {
   readonly key: string;
   /** Higher than the token of every earlier holder of the key. */
   readonly fencingToken: number;
-  /** Aborted with a {@link LockLostError} if the lock is lost, and when the caller's signal is aborted. */
+  /**
+   * Aborted with a {@link LockLostError} if the lock is lost or {@link Client.lead} releases it,
+   * and when the caller's signal is aborted.
+   */
   readonly signal: AbortSignal;
   /** False after a loss or release. It reads the clock, so it also works while the event loop is blocked. */
   readonly held: boolean;
   /** Releases the lock. Rejects with a {@link LockLostError} if it was lost. Later calls have the same result. */
   release(): Promise<void>;
+}
+
+/** A lock that `await using` releases. */
+export interface DisposableLock extends Lock {
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 export type Work<T> = (lock: Lock) => T | PromiseLike<T>;
@@ -72,19 +87,21 @@ export class Client {
   withLock<T>(key: string, work: Work<T>): Promise<T>;
   withLock<T>(key: string, options: LockOptions, work: Work<T>): Promise<T>;
 
-  /** Acquires a lock, which the caller must release. Prefer {@link Client.withLock}. */
-  acquire(key: string, options?: LockOptions): Promise<Lock>;
+  /** Acquires a lock, which the caller must release, for example with `await using`. */
+  acquire(key: string, options?: LockOptions): Promise<DisposableLock>;
 
   /**
    * Runs `work` unless it has already succeeded for this ID, and reports whether it ran.
-   * Work that stops before it is complete must throw, or it counts as a success.
+   * Work that stops before it is complete must throw, also after `lock.signal` was aborted, or
+   * it can count as a success. Commit any transaction inside `work`.
    */
   once(key: string, id: string, work: Work<unknown>): Promise<boolean>;
   once(key: string, id: string, options: OnceOptions, work: Work<unknown>): Promise<boolean>;
 
   /**
    * Waits for the lock and runs `work` as the leader. After a loss, it waits for `work` to
-   * settle and campaigns again. Otherwise it returns the result of `work`.
+   * settle and campaigns again. Otherwise it returns the result of `work`. `lock.signal` is
+   * aborted before each release, so timers and tasks that watch it stop too.
    */
   lead<T>(key: string, work: Work<T>): Promise<T>;
   lead<T>(key: string, options: LeadOptions, work: Work<T>): Promise<T>;
@@ -97,6 +114,8 @@ export class Client {
 }
 
 export class LockError extends Error {
+  /** For tests. */
+  constructor(message?: string);
   /** The sidecar's error code. Empty if it sent none. */
   readonly code: string;
   readonly detail: string;
@@ -111,12 +130,15 @@ export class LockHeldError extends LockError {
 
 /** The lock was lost, so the work may have overlapped with another holder's. */
 export class LockLostError extends LockError {
-  /** The sidecar's cause, such as `expired` or `revoked`, or `disconnected`. */
+  /** The sidecar's cause, such as `expired` or `shutdown`, or `disconnected` or `released`. */
   readonly reason: string;
 }
 
 /** The sidecar or its store is unavailable, or denied access. */
 export class UnavailableError extends LockError {}
+
+/** No complete response arrived. The sidecar may have executed the request. */
+export class NoResponseError extends UnavailableError {}
 
 /** A key, ID or option is invalid. */
 export class InvalidRequestError extends LockError {}

@@ -1,6 +1,6 @@
 'use strict';
 
 const { Client } = require('./lib/client');
-const { InvalidRequestError, LockError, LockHeldError, LockLostError, UnavailableError } = require('./lib/errors');
+const { InvalidRequestError, LockError, LockHeldError, LockLostError, NoResponseError, UnavailableError } = require('./lib/errors');
 
-module.exports = { Client, InvalidRequestError, LockError, LockHeldError, LockLostError, UnavailableError };
+module.exports = { Client, InvalidRequestError, LockError, LockHeldError, LockLostError, NoResponseError, UnavailableError };

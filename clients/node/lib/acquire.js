@@ -4,9 +4,10 @@ const { randomUUID } = require('node:crypto');
 const { pid } = require('node:process');
 
 const { LockHeldError, NoResponseError, codeOf, isTemporary } = require('./errors');
-const { Exchange, call } = require('./exchange');
-const { Grant } = require('./grant');
+const { Exchange } = require('./exchange');
+const { Grant, checkGrant } = require('./grant');
 const { checkString, duration } = require('./options');
+const { outagesOf } = require('./outage');
 const { backoff, now, sleep, throwIfAborted } = require('./time');
 const { Validity } = require('./validity');
 
@@ -50,23 +51,27 @@ class WaitLimit {
  */
 async function acquire(settings, key, { waitMs = Infinity, ttlMs, maxHoldMs, note, limit, shared, signal }, id) {
   checkString('key', key);
-  const params = { id, note, limit, shared: shared || undefined, ttl: duration(ttlMs), max_hold: duration(maxHoldMs) };
+  const params = { note, limit, shared: shared || undefined, ttl: duration(ttlMs), max_hold: duration(maxHoldMs) };
   const deadline = now() + waitMs;
   const remaining = () => Math.max(deadline - now(), 0);
   const waitLimit = new WaitLimit();
+  const outages = outagesOf(settings);
 
   for (let failures = 0; ; ) {
     const wait = waitLimit.choose(remaining());
     const endsHere = wait === Infinity;
     try {
-      return await attempt(settings, {
+      const grant = await attempt(settings, id, {
         key,
         signal,
         params: { ...params, wait: endsHere ? 'forever' : duration(wait) },
         timeoutMs: endsHere ? remaining() : wait + RESPONSE_TIMEOUT_MS,
       });
+      outages.succeeded();
+      return grant;
     } catch (error) {
       throwIfAborted(signal);
+      if (error instanceof LockHeldError || codeOf(error) === 'done') outages.succeeded();
       if (codeOf(error) === 'invalid_wait' && wait > 0) {
         waitLimit.refused(wait);
         continue;
@@ -74,6 +79,7 @@ async function acquire(settings, key, { waitMs = Infinity, ttlMs, maxHoldMs, not
       if (!isTemporary(error) && !(error instanceof LockHeldError)) throw error;
       // If this side ended the wait, one more attempt finds out who holds the lock.
       if (remaining() === 0 && !endsHere) throw error;
+      if (remaining() > 0 && isTemporary(error)) outages.failed(Object(error).message);
     }
     await sleep(Math.min(backoff(failures++), remaining()), signal);
   }
@@ -82,12 +88,16 @@ async function acquire(settings, key, { waitMs = Infinity, ttlMs, maxHoldMs, not
 /**
  * Sends one request. Closing its connection frees whatever it has acquired.
  * @param {import('./settings').Settings} settings
+ * @param {string | undefined} id
  * @param {Pick<import('./exchange').Request, 'key' | 'params' | 'timeoutMs' | 'signal'>} request
  */
-async function attempt(settings, request) {
+async function attempt(settings, id, request) {
+  const isRun = id !== undefined;
+  const grantKey = isRun ? `${request.key}@${id.replace(/[%@]/g, encodeURIComponent)}` : request.key;
   const owner = `node-${pid}-${randomUUID()}`;
-  const params = { ...request.params, owner, bind: 'connection' };
+  const params = { ...request.params, id, owner, bind: 'connection' };
   const stream = new Exchange(settings, { ...request, params, method: 'POST', route: 'locks', stream: true });
+  const stopProbes = outagesOf(settings).probeWhileWaiting(grantKey);
   try {
     const sentAt = now();
     const status = await stream.send();
@@ -96,15 +106,36 @@ async function attempt(settings, request) {
     if (status !== 201 || !first || !['held', 'at_risk'].includes(first.name)) {
       throw stream.explain('the stream did not start with a grant');
     }
+    if (first.data.key !== grantKey || first.data.owner !== owner) throw stream.explain('the grant is for another key or owner');
     stream.detach();
 
     const validity = await measure(settings, first.data, sentAt, request.signal);
+    if (isRun) await prepareRecord(settings, first.data, request.signal);
     throwIfAborted(request.signal);
     if (now() >= validity.deadline) throw new NoResponseError({ title: 'the grant expired before it could be used' });
-    return new Grant(stream, events, first.data, validity, request.signal);
+    return new Grant(stream, events, first.data, validity, { signal: request.signal, isRun });
   } catch (error) {
     stream.close();
     throw error;
+  } finally {
+    stopProbes();
+  }
+}
+
+/**
+ * Makes sure that a connection for the record of a run is open. If that fails, the work must
+ * not start. The grant keeps the connection open.
+ * @param {import('./settings').Settings} settings
+ * @param {import('./grant').GrantMessage} grant
+ * @param {AbortSignal} [signal]
+ */
+async function prepareRecord(settings, grant, signal) {
+  const { calls } = settings.pools;
+  if (!calls.isEmpty() && !calls.claimRefresh()) return;
+  try {
+    await checkGrant(settings, grant, MEASUREMENT_TIMEOUT_MS, signal);
+  } catch (error) {
+    if (error instanceof NoResponseError) throw error;
   }
 }
 
@@ -120,10 +151,9 @@ async function measure(settings, grant, sentAt, signal) {
   if (now() - sentAt <= PROMPT_RESPONSE_MS) return validity;
 
   // Either the request has waited, or the response is old. A second request shows which.
-  const params = { fencing_token: grant.fencing_token };
   const timeoutMs = Math.min(grant.valid_for_ms, MEASUREMENT_TIMEOUT_MS);
   try {
-    const current = await call(settings, { method: 'GET', route: 'locks', key: grant.key, params, timeoutMs, signal });
+    const current = await checkGrant(settings, grant, timeoutMs, signal);
     validity.observe(current, now());
   } catch {
     validity.observe(grant, sentAt); // assume the oldest possible response

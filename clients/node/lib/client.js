@@ -7,6 +7,7 @@ const { InvalidRequestError, codeOf, isTemporary } = require('./errors');
 const { Exchange, call } = require('./exchange');
 const { parseHolders } = require('./holders');
 const { checkOptions, checkString, optionsAndWork } = require('./options');
+const { outagesOf } = require('./outage');
 const { loadSettings } = require('./settings');
 const { backoff, sleep, throwIfAborted } = require('./time');
 
@@ -81,7 +82,7 @@ class Client {
     for (;;) {
       const grant = await acquire(this.settings, key, options);
       try {
-        return await run(grant, work);
+        return await run(grant, (lock) => runAsLeader(grant, () => work(lock)));
       } catch (error) {
         if (!grant.loss) throw error;
       }
@@ -109,6 +110,7 @@ class Client {
         await stream.send();
         for await (const { name, data } of stream.events()) {
           failures = 0;
+          outagesOf(this.settings).succeeded();
           throwIfAborted(options.signal);
           stream.setTimeout(Infinity); // the consumer may be slow
           if (name === 'holders') yield parseHolders(data);
@@ -116,11 +118,26 @@ class Client {
         }
       } catch (error) {
         if (!isTemporary(error)) throw error;
+        outagesOf(this.settings).failed(Object(error).message);
       } finally {
         stream.close();
       }
       await sleep(backoff(failures), options.signal);
     }
+  }
+}
+
+/**
+ * Runs the work, and then tells whatever it has left running to stop.
+ * @template T
+ * @param {import('./grant').Grant} grant
+ * @param {() => T | PromiseLike<T>} work
+ */
+async function runAsLeader(grant, work) {
+  try {
+    return await work();
+  } finally {
+    grant.resign();
   }
 }
 

@@ -7,9 +7,12 @@ const { parseHolder } = require('./holders');
 const HELD_CODES = ['held', 'wait_timeout', 'queued', 'owner_busy', 'owner_mismatch', 'parameter_mismatch'];
 const INVALID_CODES = /^(invalid_(?!request$).*|ambiguous_grant|body_too_large|unsupported_media_type)$/;
 
+// The constructors also take a message, as Error does, so that a test can create each error.
+
 class LockError extends Error {
-  /** @param {Problem} problem */
-  constructor({ status = 0, code = '', title = '', detail = '' }) {
+  /** @param {Problem | string} [problem] */
+  constructor(problem = {}) {
+    const { status = 0, code = '', title = '', detail = '' } = toProblem(problem);
     super([title, detail].filter(Boolean).join(': '));
     this.name = this.constructor.name;
     this.status = status;
@@ -19,17 +22,19 @@ class LockError extends Error {
 }
 
 class LockHeldError extends LockError {
-  /** @param {Problem} problem */
-  constructor(problem) {
-    super(problem);
-    this.holder = problem.holder ? parseHolder(problem.holder) : null;
+  /** @param {Problem | string} [problem] */
+  constructor(problem = {}) {
+    const fields = { code: 'held', ...toProblem(problem) };
+    super(fields);
+    this.holder = fields.holder ? parseHolder(fields.holder) : null;
   }
 }
 
 class LockLostError extends LockError {
-  /** @param {Problem} problem */
-  constructor({ status, detail, cause = 'gone' }) {
-    super({ status, detail, code: 'lost', title: `the lock was lost (${cause})` });
+  /** @param {Problem | string} [problem] */
+  constructor(problem = {}) {
+    const { status, detail, cause = 'gone' } = toProblem(problem);
+    super({ status, detail, code: 'lost', title: typeof problem === 'string' ? problem : `the lock was lost (${cause})` });
     this.reason = cause;
   }
 }
@@ -40,6 +45,14 @@ class InvalidRequestError extends LockError {}
 
 /** No complete response arrived. The sidecar may have executed the request. */
 class NoResponseError extends UnavailableError {}
+
+/**
+ * @param {Problem | string} problem
+ * @returns {Problem}
+ */
+function toProblem(problem) {
+  return typeof problem === 'string' ? { title: problem } : problem;
+}
 
 /** @param {Problem} problem */
 function fromProblem(problem) {

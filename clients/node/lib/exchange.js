@@ -3,14 +3,10 @@
 const http = require('node:http');
 
 const { InvalidRequestError, NoResponseError, UnavailableError, fromProblem } = require('./errors');
-const { alarm, now, onAbort, throwIfAborted } = require('./time');
+const { alarm, backoff, now, onAbort, sleep, throwIfAborted } = require('./time');
 
 /** Bounds memory use if the server is not a sidecar. */
 const MAX_TEXT_LENGTH = 16 << 20;
-
-// Unlike the global agent and fetch, a private agent uses no proxy and has no limit on open
-// connections, so waiters cannot block a release. The timeout closes only idle connections.
-const agent = new http.Agent({ keepAlive: true, maxFreeSockets: 64, timeout: 60 * 1000, noDelay: true });
 
 /**
  * @typedef {object} Request
@@ -32,6 +28,7 @@ class Exchange {
   constructor(settings, request) {
     this.settings = settings;
     this.request = request;
+    this.pool = request.stream ? settings.pools.streams : settings.pools.calls;
     /** @type {any} */
     this.outgoing = undefined;
     /** @type {any} */
@@ -49,23 +46,35 @@ class Exchange {
   async send() {
     const { signal, timeoutMs } = this.request;
     throwIfAborted(signal);
-    const options = requestOptions(this.settings, this.request);
+    const options = { ...requestOptions(this.settings, this.request), agent: this.pool.agent };
     this.setTimeout(timeoutMs);
     this.ignoreSignal = onAbort(signal, () => this.fail(signal && signal.reason));
 
-    while (!this.response) {
+    for (let pauses = 0; !this.response; ) {
       try {
         this.response = await this.transmit(options);
       } catch (error) {
         // The sidecar may have closed an idle connection.
-        if (this.failure || !this.outgoing || !this.outgoing.reusedSocket) throw this.explain(error);
+        const wasIdle = this.outgoing && this.outgoing.reusedSocket;
+        if (!wasIdle && this.canAwaitConnection(error)) await sleep(backoff(pauses++), signal);
+        else if (!wasIdle) throw this.explain(error);
+        if (this.failure) throw this.failure.error;
       }
     }
+    this.pool.markUsed(this.response.socket);
 
     /** @type {number} */
     const status = this.response.statusCode;
     if (status >= 200 && status <= 299) return status;
     throw await this.problem(status);
+  }
+
+  /**
+   * Reports whether a short request that could not connect can wait for an open connection.
+   * @param {any} error
+   */
+  canAwaitConnection(error) {
+    return ['connect', 'getaddrinfo'].includes(error.syscall) && !this.request.stream && !this.pool.isEmpty();
   }
 
   /** @param {object} options */
@@ -185,7 +194,7 @@ function requestOptions(settings, { method, route, key, params = {}, stream }) {
   const token = settings.token();
   if (token) headers.Authorization = `Bearer ${token}`;
 
-  return { ...settings.address, agent, method, headers, path: `/${route}/${encode('key', key)}?${query.join('&')}` };
+  return { ...settings.address, method, headers, path: `/${route}/${encode('key', key)}?${query.join('&')}` };
 }
 
 /**

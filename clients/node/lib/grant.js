@@ -2,6 +2,7 @@
 
 const { LockError, LockLostError, NoResponseError, UnavailableError, isTemporary } = require('./errors');
 const { call } = require('./exchange');
+const { ExpiryCause } = require('./expiry');
 const { duration } = require('./options');
 const { alarm, now, onAbort, pendingInput, sleep } = require('./time');
 
@@ -9,6 +10,9 @@ const RELEASE_TIMEOUT_MS = 5 * 1000;
 const STREAM_END_TIMEOUT_MS = 1000;
 const RECORD_TIMEOUT_MS = 60 * 1000;
 const RECORD_PAUSE_MS = 250;
+
+/** Before Node.js 18.18, compilers of `await using` fall back on the registered symbol. */
+const ASYNC_DISPOSE = Symbol.asyncDispose || Symbol.for('Symbol.asyncDispose');
 
 /** @typedef {import('./validity').Message & { key: string, owner: string, fencing_token: number }} GrantMessage */
 
@@ -19,12 +23,15 @@ class Grant {
    * @param {AsyncIterable<{ name: string, data: any }>} events the rest of the stream
    * @param {GrantMessage} message
    * @param {import('./validity').Validity} validity
-   * @param {AbortSignal} [signal]
+   * @param {{ signal?: AbortSignal, isRun: boolean }} options a run is a lock with an ID
    */
-  constructor(stream, events, message, validity, signal) {
+  constructor(stream, events, message, validity, { signal, isRun }) {
     this.stream = stream;
     this.message = message;
     this.validity = validity;
+    this.isRun = isRun;
+    this.expiryCause = new ExpiryCause(message);
+    this.resigned = false;
     this.stop = new AbortController();
     /** @type {LockLostError | undefined} */
     this.loss = undefined;
@@ -33,18 +40,18 @@ class Grant {
     /** @type {Promise<void> | undefined} */
     this.released = undefined;
 
-    this.cancelExpiry = alarm(validity.deadline, () => this.lose('expired'));
+    this.cancelExpiry = alarm(validity.deadline, () => this.expire());
     this.ignoreSignal = onAbort(signal, () => this.stop.abort(signal && signal.reason));
     this.streamEnded = this.follow(events);
   }
 
   /**
    * Returns the view for the application.
-   * @returns {import('..').Lock}
+   * @returns {import('..').DisposableLock}
    */
   toLock() {
     const isHeld = () => this.isHeld();
-    return {
+    const lock = {
       key: this.message.key,
       fencingToken: this.message.fencing_token,
       signal: this.stop.signal,
@@ -52,7 +59,9 @@ class Grant {
         return isHeld();
       },
       release: () => this.release(),
+      [ASYNC_DISPOSE]: () => this.release(),
     };
+    return /** @type {any} */ (lock);
   }
 
   /** @param {AsyncIterable<{ name: string, data: any }>} events */
@@ -61,7 +70,8 @@ class Grant {
       for await (const { name, data } of events) {
         if (name === 'lost') this.lose(data.cause);
         else if (name === 'released') this.lose('revoked');
-        else this.observe(data);
+        else this.observe(name, data);
+        if (this.isRun && this.stream.settings.pools.calls.claimRefresh()) this.check().catch(() => {});
       }
     } catch {
       // A broken stream means the same as one that has ended.
@@ -69,12 +79,26 @@ class Grant {
     this.lose('disconnected');
   }
 
-  /** @param {import('./validity').Message} message */
-  observe(message) {
+  /**
+   * @param {string} event
+   * @param {import('./validity').Message} message
+   */
+  observe(event, message) {
     if (this.loss || this.releasing) return;
+    this.expiryCause.observe(event, message);
     this.validity.observe(message, now());
     this.cancelExpiry();
-    this.cancelExpiry = alarm(this.validity.deadline, () => this.lose('expired'));
+    this.cancelExpiry = alarm(this.validity.deadline, () => this.expire());
+  }
+
+  expire() {
+    this.lose(this.expiryCause.name());
+  }
+
+  /** Tells work that still watches the lock that it is about to be released. */
+  resign() {
+    this.resigned = true;
+    this.stop.abort(new LockLostError({ cause: 'released', detail: 'the function of lead has ended' }));
   }
 
   /** @param {string} cause */
@@ -85,8 +109,8 @@ class Grant {
   }
 
   isHeld() {
-    if (now() >= this.validity.deadline) this.lose('expired');
-    return !this.loss && !this.released;
+    if (now() >= this.validity.deadline) this.expire();
+    return !this.loss && !this.released && !this.resigned;
   }
 
   /**
@@ -106,12 +130,13 @@ class Grant {
   /** @param {{ keepMs?: number }} [success] */
   async finish(success) {
     await pendingInput(); // the work may have blocked the event loop
-    if (now() >= this.validity.deadline) this.lose('expired');
+    if (now() >= this.validity.deadline) this.expire();
     this.releasing = true;
     this.cancelExpiry();
     this.ignoreSignal();
 
     try {
+      if (success && this.loss && (await this.hasOutlasted(this.loss))) this.loss = undefined;
       if (this.loss) throw this.loss;
       await (success ? this.recordSuccess(success.keepMs) : this.sendRelease());
     } catch (error) {
@@ -121,6 +146,23 @@ class Grant {
     } finally {
       this.stream.close();
     }
+  }
+
+  /**
+   * Reports whether the sidecar has kept the lock beyond a loss that only this client's timer
+   * has declared, as happens while the event loop is blocked.
+   * @param {LockLostError} loss
+   */
+  async hasOutlasted({ reason }) {
+    if (reason !== 'expired' && reason !== 'shutdown') return false;
+
+    // A lock that is really ending is still valid for the margin. Its work was told to stop.
+    const current = await this.check().catch(() => undefined);
+    return Boolean(current) && current.valid_for_ms > 2 * this.validity.margin;
+  }
+
+  check() {
+    return checkGrant(this.stream.settings, this.message, RELEASE_TIMEOUT_MS);
   }
 
   /** @param {{ done?: boolean, keep?: string }} [result] */
@@ -158,10 +200,21 @@ class Grant {
   }
 }
 
+/**
+ * Asks the sidecar for the validity of a grant. That needs no store request.
+ * @param {import('./settings').Settings} settings
+ * @param {GrantMessage} grant
+ * @param {number} timeoutMs
+ * @param {AbortSignal} [signal]
+ */
+function checkGrant(settings, { key, fencing_token }, timeoutMs, signal) {
+  return call(settings, { method: 'GET', route: 'locks', key, params: { fencing_token }, timeoutMs, signal });
+}
+
 /** @param {LockError} error */
 function notRecorded({ status, code, detail }) {
   const title = 'the work has run, but the sidecar did not confirm that it recorded the success';
   return new UnavailableError({ status, code, detail, title });
 }
 
-module.exports = { Grant };
+module.exports = { Grant, checkGrant };

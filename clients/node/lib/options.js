@@ -43,7 +43,8 @@ function checkOptions(kind, options) {
  * @param {unknown} value
  */
 function checkString(name, value) {
-  if (typeof value !== 'string' || value === '') throw invalid(name, 'pass a string that is not empty');
+  if (typeof value !== 'string') throw invalid(name, `pass a string, not ${value === null ? 'null' : `a value of type ${typeof value}`}`);
+  if (value === '') throw invalid(name, 'pass a string that is not empty');
   return value;
 }
 

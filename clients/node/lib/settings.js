@@ -4,6 +4,7 @@ const { readFileSync } = require('node:fs');
 const process = require('node:process');
 
 const { InvalidRequestError, UnavailableError } = require('./errors');
+const { poolsOf } = require('./pool');
 
 const DEFAULT_URL = 'http://127.0.0.1:5625';
 
@@ -11,6 +12,7 @@ const DEFAULT_URL = 'http://127.0.0.1:5625';
  * @typedef {object} Settings
  * @property {string} url
  * @property {object} address the options of http.request that select the sidecar
+ * @property {import('./pool').Pools} pools
  * @property {() => string} token returns the API token, or '' if there is none
  */
 
@@ -21,12 +23,15 @@ const DEFAULT_URL = 'http://127.0.0.1:5625';
 function loadSettings({ url, token }) {
   const target = url || process.env.LOCKSIDECAR_URL || DEFAULT_URL;
   const tokenFile = process.env.LOCKSIDECAR_API_TOKEN_FILE;
+  let latest = '';
   return {
     url: target,
     address: parseAddress(target),
+    pools: poolsOf(target),
     token: () => {
       if (token) return checkToken(token);
-      return tokenFile ? checkToken(readToken(tokenFile)) : '';
+      if (tokenFile) latest = checkToken(readToken(tokenFile, latest));
+      return latest;
     },
   };
 }
@@ -46,13 +51,15 @@ function parseAddress(url) {
 /**
  * The file is read for each request, so that the token can be rotated.
  * @param {string} file
+ * @param {string} previous applies if no file descriptor is free
  */
-function readToken(file) {
+function readToken(file, previous) {
   /** @type {Uint8Array} */
   let bytes;
   try {
     bytes = readFileSync(file);
   } catch (error) {
+    if (previous && ['EMFILE', 'ENFILE'].includes(Object(error).code)) return previous;
     throw new UnavailableError({ title: 'cannot read the API token', detail: String(error) });
   }
 

@@ -16,6 +16,7 @@ declare module 'node:perf_hooks' {
 }
 declare module 'node:process' {
   export const env: Record<string, string | undefined>;
+  export function emitWarning(message: string, type: string): void;
   export const pid: number;
 }
 declare module 'node:timers' {

@@ -1,0 +1,36 @@
+'use strict';
+
+/** @typedef {import('./validity').Message & { state?: string, max_hold_ms?: number }} Message */
+
+/**
+ * Finds out why a validity is going to end. The client's timer fires before the sidecar names
+ * the cause, and the event draining does not tell a shutdown from a drain.
+ */
+class ExpiryCause {
+  /** @param {Message} grant */
+  constructor(grant) {
+    this.latest = grant;
+    this.draining = false;
+    this.shortened = false;
+  }
+
+  /**
+   * @param {string} event
+   * @param {Message} message
+   */
+  observe(event, message) {
+    if (!Number.isFinite(message.valid_until_boottime_ms)) return;
+    if (event === 'draining') {
+      this.draining = true;
+      this.shortened = this.shortened || message.valid_until_boottime_ms < this.latest.valid_until_boottime_ms;
+    }
+    this.latest = message;
+  }
+
+  name() {
+    const hasOtherCause = this.latest.state === 'at_risk' || Boolean(this.latest.max_hold_ms);
+    return this.shortened || (this.draining && !hasOtherCause) ? 'shutdown' : 'expired';
+  }
+}
+
+module.exports = { ExpiryCause };
