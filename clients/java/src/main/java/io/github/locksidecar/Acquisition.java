@@ -1,5 +1,6 @@
 package io.github.locksidecar;
 
+import java.util.Objects;
 import java.util.UUID;
 
 /** Acquires one lock, and retries temporary failures for as long as the wait lasts. */
@@ -17,6 +18,7 @@ final class Acquisition {
   private final Sidecar sidecar;
   private final String key;
   private final String id;
+  private final String grantKey;
   private final LockOptions options;
   private final double deadline;
 
@@ -27,19 +29,25 @@ final class Acquisition {
   /** The ID is null except for running once. */
   Acquisition(Sidecar sidecar, String key, String id, LockOptions options) {
     this.sidecar = sidecar;
-    this.key = key;
+    this.key = Objects.requireNonNull(key, "the key is null");
     this.id = id;
+    this.grantKey = id == null ? key : key + "@" + id.replace("%", "%25").replace("@", "%40");
     this.options = options;
     this.deadline = Background.now() + options.waitMs();
   }
 
-  Lock run() throws InterruptedException {
+  BoundLock run() throws InterruptedException {
+    if (options.waitMs() > 0) {
+      Nesting.warnIfSelfBlocked(sidecar, grantKey, options.limit());
+    }
+
     var backoff = new Backoff();
     while (true) {
       double waitMs = chooseWait();
       try {
         return attempt(waitMs);
       } catch (LockException e) {
+        log(e);
         if (e.code().equals("invalid_wait") && waitMs > 0) {
           ruleOut(waitMs);
           continue;
@@ -50,6 +58,15 @@ final class Acquisition {
         }
       }
       backoff.pause(remainingMs());
+    }
+  }
+
+  /** An error that the caller is going to get needs no log message. */
+  private void log(LockException e) {
+    if (e instanceof LockHeldException || e.code().equals("done")) {
+      sidecar.outages.succeeded();
+    } else if (e.isTemporary() && remainingMs() > 0) {
+      sidecar.outages.failed(e.getMessage());
     }
   }
 
@@ -75,37 +92,70 @@ final class Acquisition {
   }
 
   /** Sends one request. Closing its connection frees whatever it has acquired. */
-  private Lock attempt(double waitMs) throws InterruptedException {
+  private BoundLock attempt(double waitMs) throws InterruptedException {
     double timeoutMs = waitMs == FOREVER ? remainingMs() : waitMs + RESPONSE_TIMEOUT_MS;
-    Request request = request(waitMs);
+    String owner = "java-" + ProcessHandle.current().pid() + "-" + UUID.randomUUID();
+    Request request = request(owner, waitMs);
     double sentAt = Background.now();
-    Exchange stream = sidecar.stream(request, timeoutMs);
+    Exchange stream = openStream(request, timeoutMs);
     try {
-      Json grant = readGrant(stream);
+      Json grant = readGrant(stream, owner);
       Validity validity = measure(grant, sentAt);
+      if (id != null) {
+        prepareRecord(grant);
+      }
       if (validity.remainingMs() <= 0 || stream.hasTimedOut()) {
         throw noGrant("the grant expired before it could be used");
       }
-      return Lock.start(sidecar, stream, grant, validity);
+      sidecar.outages.succeeded();
+      return BoundLock.start(sidecar, stream, grant, validity, id != null);
     } catch (InterruptedException | RuntimeException | Error e) {
       stream.close();
       throw e;
     }
   }
 
-  private Request request(double waitMs) {
-    String owner = "java-" + ProcessHandle.current().pid() + "-" + UUID.randomUUID();
+  private Exchange openStream(Request request, double timeoutMs) throws InterruptedException {
+    OutageLog.Probes probes = sidecar.outages.probeWhileWaiting(grantKey);
+    try {
+      return sidecar.stream(request, timeoutMs);
+    } finally {
+      probes.stop();
+    }
+  }
+
+  /**
+   * Makes sure that a connection for the record of a run is open. If that fails, the work must not
+   * start. The lock keeps the connection open.
+   */
+  private void prepareRecord(Json grant) throws InterruptedException {
+    if (!sidecar.calls.isEmpty() && !sidecar.calls.claimRefresh()) {
+      return;
+    }
+    try {
+      new Release(sidecar, grant).check(MEASUREMENT_TIMEOUT_MS);
+    } catch (LockException e) {
+      if (e instanceof NoResponseException) {
+        throw e;
+      }
+    }
+  }
+
+  private Request request(String owner, double waitMs) {
     Request request = options.addTo(new Request("POST", "locks", key));
     request.with("id", id).with("owner", owner).with("bind", "connection");
     return waitMs == FOREVER ? request.with("wait", "forever") : request.withMillis("wait", waitMs);
   }
 
-  private Json readGrant(Exchange stream) throws InterruptedException {
+  private Json readGrant(Exchange stream, String owner) throws InterruptedException {
     Exchange.Event first = stream.nextEvent();
     stream.setTimeout(Exchange.NO_TIMEOUT);
     boolean isGrant = first != null && (first.name.equals("held") || first.name.equals("at_risk"));
     if (stream.status() != 201 || !isGrant) {
       throw noGrant("the stream did not start with a grant");
+    }
+    if (!first.data.string("key").equals(grantKey) || !first.data.string("owner").equals(owner)) {
+      throw noGrant("the grant is for another key or owner");
     }
     return first.data;
   }
@@ -118,11 +168,9 @@ final class Acquisition {
     }
 
     // Either the request has waited, or the response is old. A second request shows which.
-    var check = new Request("GET", "locks", grant.string("key"));
-    check.with("fencing_token", grant.number("fencing_token").orElse(0));
     try {
       double timeoutMs = Math.min(validity.remainingMs(), MEASUREMENT_TIMEOUT_MS);
-      Json current = sidecar.call(check, timeoutMs);
+      Json current = new Release(sidecar, grant).check(timeoutMs);
       validity.observe(current, Background.now());
     } catch (LockException e) {
       validity.observe(grant, sentAt); // assume the oldest possible response

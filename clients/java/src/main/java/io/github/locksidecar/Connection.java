@@ -15,6 +15,7 @@ import java.nio.ByteBuffer;
 import java.nio.channels.Channels;
 import java.nio.channels.ClosedByInterruptException;
 import java.nio.channels.SocketChannel;
+import java.util.function.Consumer;
 
 /**
  * A blocking connection to the sidecar. Interrupting a thread that uses it closes it.
@@ -29,18 +30,20 @@ final class Connection {
   final InputStream input;
 
   private final SocketChannel channel;
+  private final Consumer<Connection> onClose;
 
-  private Connection(SocketChannel channel) {
+  private Connection(SocketChannel channel, Consumer<Connection> onClose) {
     this.channel = channel;
+    this.onClose = onClose;
     this.input = new BufferedInputStream(Channels.newInputStream(channel));
   }
 
   /** Connects to the first address that accepts. */
-  static Connection open(Endpoint endpoint) throws IOException {
+  static Connection open(Endpoint endpoint, Consumer<Connection> onClose) throws IOException {
     IOException failure = null;
     for (SocketAddress address : endpoint.resolve()) {
       try {
-        return open(address);
+        return new Connection(connect(address), onClose);
       } catch (ClosedByInterruptException e) {
         throw e;
       } catch (IOException e) {
@@ -50,7 +53,7 @@ final class Connection {
     throw failure;
   }
 
-  private static Connection open(SocketAddress address) throws IOException {
+  private static SocketChannel connect(SocketAddress address) throws IOException {
     boolean isTcp = address instanceof InetSocketAddress;
     var channel = isTcp ? SocketChannel.open() : SocketChannel.open(StandardProtocolFamily.UNIX);
     try {
@@ -60,7 +63,7 @@ final class Connection {
       } else {
         channel.connect(address);
       }
-      return new Connection(channel);
+      return channel;
     } catch (IOException | RuntimeException e) {
       channel.close();
       throw e;
@@ -100,6 +103,7 @@ final class Connection {
   }
 
   void close() {
+    onClose.accept(this);
     try {
       channel.close();
     } catch (IOException expected) {

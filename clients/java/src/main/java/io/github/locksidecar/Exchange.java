@@ -12,6 +12,7 @@ final class Exchange implements AutoCloseable {
   private static final int MAX_BODY_BYTES = 16 << 20;
 
   private final Sidecar sidecar;
+  private final Pool pool;
   private Response response;
 
   // Guarded by this.
@@ -31,17 +32,19 @@ final class Exchange implements AutoCloseable {
     }
   }
 
-  Exchange(Sidecar sidecar) {
+  Exchange(Sidecar sidecar, Pool pool) {
     this.sidecar = sidecar;
+    this.pool = pool;
   }
 
   /** Sends the request, reads the header of the response, and throws unless it is a success. */
   void send(String request) throws InterruptedException {
     try {
-      Connection idle = sidecar.pool.take();
-      if (idle == null || !transmitOnIdle(idle, request)) {
-        Connection fresh = Connection.open(sidecar.endpoint);
-        response = new Response(fresh, transmit(fresh, request));
+      while (response == null) {
+        Connection idle = pool.take();
+        if (idle == null || !transmitOnIdle(idle, request)) {
+          transmitOnNew(request);
+        }
       }
     } catch (IOException e) {
       throw failure(e);
@@ -50,6 +53,20 @@ final class Exchange implements AutoCloseable {
     if (status() < 200 || status() > 299) {
       throw problem();
     }
+  }
+
+  /** Sends nothing if connecting fails and the pool can provide a connection instead. */
+  private void transmitOnNew(String request) throws IOException, InterruptedException {
+    Connection fresh;
+    try {
+      fresh = pool.connect();
+    } catch (IOException e) {
+      if (hasTimedOut() || Thread.currentThread().isInterrupted() || !pool.awaitIdle()) {
+        throw e;
+      }
+      return;
+    }
+    response = new Response(fresh, transmit(fresh, request));
   }
 
   /** Returns false if the sidecar has closed the connection. */
@@ -163,7 +180,7 @@ final class Exchange implements AutoCloseable {
 
   private synchronized void recycle() {
     if (connection != null && response.isReusable()) {
-      sidecar.pool.put(connection);
+      pool.put(connection);
       connection = null;
     }
   }

@@ -1,12 +1,18 @@
 package io.github.locksidecar;
 
 import java.time.Instant;
+import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 
 /** A holder of a lock, in any pod. */
 public final class Holder {
-  private final Json json;
+  final Json json;
+
+  /** Creates a holder for a test. */
+  public Holder(String pod, String note, long fencingToken) {
+    this(new Json(Map.of("pod", pod, "note", note, "fencing_token", fencingToken)));
+  }
 
   Holder(Json json) {
     this.json = json;

@@ -1,10 +1,16 @@
 package io.github.locksidecar;
 
 import java.util.List;
+import java.util.Map;
 
 /** The state of a key and its holders in all pods. It can be out of date. */
 public final class Holders {
   private final Json json;
+
+  /** Creates a result for a test. */
+  public Holders(String state, List<Holder> holders) {
+    this(new Json(Map.of("state", state, "holders", holders.stream().map(h -> h.json).toList())));
+  }
 
   Holders(Json json) {
     this.json = json;

@@ -4,6 +4,11 @@ package io.github.locksidecar;
 public final class InvalidRequestException extends LockException {
   private static final long serialVersionUID = 1;
 
+  /** Creates the exception for a test. */
+  public InvalidRequestException(String message) {
+    this(new Problem(message, ""));
+  }
+
   InvalidRequestException(Problem problem) {
     super(problem);
   }

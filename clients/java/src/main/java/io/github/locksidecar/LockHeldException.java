@@ -8,6 +8,11 @@ public final class LockHeldException extends LockException {
 
   private final transient Holder holder;
 
+  /** Creates the exception for a test. */
+  public LockHeldException(String message) {
+    this(new Problem(0, "held", message, ""), null);
+  }
+
   LockHeldException(Problem problem, Holder holder) {
     super(problem);
     this.holder = holder;

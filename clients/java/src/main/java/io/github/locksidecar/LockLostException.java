@@ -6,7 +6,8 @@ public final class LockLostException extends LockException {
 
   private final String reason;
 
-  LockLostException(String reason) {
+  /** Creates the exception with a {@link #reason}, such as {@code expired}, for a test. */
+  public LockLostException(String reason) {
     this(0, reason, "");
   }
 
@@ -16,7 +17,8 @@ public final class LockLostException extends LockException {
   }
 
   /**
-   * Returns the sidecar's cause, such as {@code expired}, or else {@code disconnected}.
+   * Returns the sidecar's cause, such as {@code expired}, or else {@code disconnected} or
+   * {@code released}.
    */
   public String reason() {
     return reason;

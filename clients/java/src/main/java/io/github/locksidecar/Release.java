@@ -1,6 +1,6 @@
 package io.github.locksidecar;
 
-/** The requests that end one grant. */
+/** The requests that check and end one grant. */
 final class Release {
   private static final double TIMEOUT_MS = 5000;
   private static final double RECORD_TIMEOUT_MS = 60_000;
@@ -12,6 +12,22 @@ final class Release {
   Release(Sidecar sidecar, Json grant) {
     this.sidecar = sidecar;
     this.grant = grant;
+  }
+
+  /** Asks the sidecar for the grant. That needs no store request. */
+  Json check(double timeoutMs) throws InterruptedException {
+    var request = new Request("GET", "locks", grant.string("key"));
+    request.with("fencing_token", grant.number("fencing_token").orElse(0));
+    return sidecar.call(request, timeoutMs);
+  }
+
+  /** Returns the validity that the sidecar confirms, or 0. */
+  long validForMs() {
+    try {
+      return check(TIMEOUT_MS).number("valid_for_ms").orElse(0);
+    } catch (LockException | InterruptedException e) {
+      return 0;
+    }
   }
 
   /** Releases the lock without recording anything. */

@@ -14,7 +14,7 @@ final class Request {
 
   Request(String method, String route, String key) {
     this.method = method;
-    this.path = "/" + route + "/" + encode("key", Objects.requireNonNull(key, "key"));
+    this.path = "/" + route + "/" + encode("key", Objects.requireNonNull(key, "the key is null"));
   }
 
   /** Adds a parameter, unless the value is null. */

@@ -5,12 +5,14 @@ package io.github.locksidecar;
  * confused with one that ends the campaign.
  */
 final class Term<E extends Exception> {
-  private final Lock lock;
+  private final BoundLock lock;
+  private final int limit;
   private final Work<E> work;
   private Throwable failure; // read only after the work's thread has ended
 
-  Term(Lock lock, Work<E> work) {
+  Term(BoundLock lock, int limit, Work<E> work) {
     this.lock = lock;
+    this.limit = limit;
     this.work = work;
   }
 
@@ -44,6 +46,7 @@ final class Term<E extends Exception> {
 
   private void runWork() {
     try {
+      lock.attributeToThisThread(limit);
       work.run(lock);
     } catch (Exception | Error e) {
       failure = e;
@@ -52,6 +55,7 @@ final class Term<E extends Exception> {
 
   private void release() {
     try {
+      lock.resign();
       lock.close();
     } catch (LockLostException expected) {
       // The caller campaigns again.

@@ -3,6 +3,7 @@ package io.github.locksidecar;
 import static java.nio.charset.StandardCharsets.UTF_16;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.io.File;
 import java.io.FileInputStream;
 import java.io.IOException;
 
@@ -11,18 +12,22 @@ final class Token {
   private static final int MAX_FILE_BYTES = 64 << 10;
   private static final String BYTE_ORDER_MARK = Character.toString(0xfeff);
 
-  private Token() {}
+  private volatile String latest;
 
   /** Returns the token from LOCKSIDECAR_API_TOKEN_FILE, or an empty string if that is not set. */
-  static String fromFile() {
+  String fromFile() {
     String file = System.getenv("LOCKSIDECAR_API_TOKEN_FILE");
     if (file == null || file.isEmpty()) {
       return "";
     }
 
     try (var input = new FileInputStream(file)) {
-      return check(decode(input.readNBytes(MAX_FILE_BYTES)).replaceFirst("[\r\n]\\s*\\z", ""));
+      latest = check(decode(input.readNBytes(MAX_FILE_BYTES)).replaceFirst("[\r\n]\\s*\\z", ""));
+      return latest;
     } catch (IOException e) {
+      if (latest != null && new File(file).canRead()) {
+        return latest; // no file descriptor is free
+      }
       throw new UnavailableException(new Problem("cannot read the API token", e.getMessage()));
     }
   }

@@ -4,6 +4,11 @@ package io.github.locksidecar;
 public class UnavailableException extends LockException {
   private static final long serialVersionUID = 1;
 
+  /** Creates the exception for a test. */
+  public UnavailableException(String message) {
+    this(new Problem(message, ""));
+  }
+
   UnavailableException(Problem problem) {
     super(problem);
   }

@@ -14,7 +14,8 @@ final class Validity {
 
   private static final double MAX_MARGIN_MS = 500;
 
-  private final double marginMs;
+  final double marginMs;
+
   private double offset = Double.POSITIVE_INFINITY;
   private double measuredAt;
   private double deadline;

@@ -23,6 +23,7 @@ final class Watch implements AutoCloseable {
         backoff.pause(Double.POSITIVE_INFINITY);
       } else if (event.name.equals("holders")) {
         backoff.reset();
+        sidecar.outages.succeeded();
         stream.setTimeout(Exchange.NO_TIMEOUT); // the listener may be slow
         return new Holders(event.data);
       }
@@ -41,6 +42,7 @@ final class Watch implements AutoCloseable {
       if (!e.isTemporary()) {
         throw e;
       }
+      sidecar.outages.failed(e.getMessage());
       return null;
     }
   }

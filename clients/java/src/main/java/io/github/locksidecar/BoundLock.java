@@ -1,0 +1,240 @@
+package io.github.locksidecar;
+
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Future;
+
+/** A lock that is bound to a connection. */
+final class BoundLock extends Lock {
+  private static final double STREAM_END_TIMEOUT_MS = 1000;
+
+  private final Sidecar sidecar;
+  private final Release release;
+  private final Exchange stream;
+  private final Json grant;
+  private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
+  private final CompletableFuture<Void> streamEnded = new CompletableFuture<>();
+
+  private final Object mutex = new Object(); // guards the fields below
+  private final Validity validity;
+  private final ExpiryCause expiryCause;
+  private Future<?> expiry;
+  private Runnable endAttribution = () -> {};
+  private String lossReason;
+  private String reportedLoss; // from a lost event, which can be read after closing has begun
+  private boolean resigned;
+  private boolean closed;
+
+  private BoundLock(Sidecar sidecar, Exchange stream, Json grant, Validity validity) {
+    this.sidecar = sidecar;
+    this.release = new Release(sidecar, grant);
+    this.stream = stream;
+    this.grant = grant;
+    this.validity = validity;
+    this.expiryCause = new ExpiryCause(grant);
+  }
+
+  /** A run is a lock with an ID. */
+  static BoundLock start(
+      Sidecar sidecar, Exchange stream, Json grant, Validity validity, boolean isRun) {
+    var lock = new BoundLock(sidecar, stream, grant, validity);
+    lock.observe(new Exchange.Event("", Json.EMPTY));
+    Background.THREADS.execute(() -> lock.follow(isRun));
+    return lock;
+  }
+
+  @Override
+  public String key() {
+    return grant.string("key");
+  }
+
+  @Override
+  public long fencingToken() {
+    return grant.number("fencing_token").orElseThrow();
+  }
+
+  @Override
+  public boolean isHeld() {
+    synchronized (mutex) {
+      if (validity.remainingMs() <= 0) {
+        lose(expiryCause.name());
+      }
+      return lossReason == null && !closed && !resigned;
+    }
+  }
+
+  @Override
+  public CompletionStage<LockLostException> lost() {
+    return lost.minimalCompletionStage();
+  }
+
+  @Override
+  public void close() {
+    finish(false, null);
+  }
+
+  /** Records that this thread works under the lock. The limit is that of its request. */
+  void attributeToThisThread(int limit) {
+    synchronized (mutex) {
+      endAttribution = Nesting.enter(sidecar, key(), limit);
+    }
+  }
+
+  /** Tells work that still watches the lock that it is about to be released. */
+  void resign() {
+    synchronized (mutex) {
+      resigned = isHeld();
+      if (lossReason != null) {
+        return;
+      }
+    }
+    lost.complete(new LockLostException(0, "released", "the work of lead has ended"));
+  }
+
+  /** Like close, but records the run as done. */
+  void closeAsDone(Double keepMs) {
+    finish(true, keepMs);
+  }
+
+  /** Reports whether the lock was lost. After closing, the answer is final. */
+  boolean wasLost() {
+    synchronized (mutex) {
+      return lossReason != null;
+    }
+  }
+
+  private void follow(boolean isRun) {
+    try {
+      for (var event = stream.nextEvent(); event != null; event = stream.nextEvent()) {
+        handle(event);
+        if (isRun && sidecar.calls.claimRefresh()) {
+          Background.THREADS.execute(release::validForMs);
+        }
+      }
+    } catch (LockException | InterruptedException expected) {
+      // A broken stream means the same as one that has ended.
+    } finally {
+      lose("disconnected");
+      streamEnded.complete(null);
+    }
+  }
+
+  private void handle(Exchange.Event event) {
+    if (event.name.equals("lost")) {
+      synchronized (mutex) {
+        reportedLoss = event.data.string("cause");
+        lose(reportedLoss);
+      }
+    } else if (event.name.equals("released")) {
+      lose("revoked");
+    } else {
+      observe(event);
+    }
+  }
+
+  private void observe(Exchange.Event event) {
+    synchronized (mutex) {
+      if (closed || lossReason != null) {
+        return;
+      }
+      expiryCause.observe(event);
+      validity.observe(event.data, Background.now());
+      if (expiry != null) {
+        expiry.cancel(false);
+      }
+      expiry = Background.schedule(validity.remainingMs(), this::isHeld);
+    }
+  }
+
+  /** A loss does not close the stream: that would release the lock while the work still runs. */
+  private void lose(String reason) {
+    synchronized (mutex) {
+      if (closed || lossReason != null) {
+        return;
+      }
+      lossReason = reason;
+    }
+    // The application's callbacks must not delay the timer.
+    lost.completeAsync(() -> new LockLostException(reason), Background.THREADS);
+  }
+
+  private void finish(boolean done, Double keepMs) {
+    String loss;
+    synchronized (mutex) {
+      if (closed && done) {
+        String detail = "the work closed the lock, so its success was not recorded";
+        throw new LockLostException(0, "released", detail);
+      }
+      if (closed) {
+        return;
+      }
+      isHeld(); // notices an expiry
+      loss = lossReason;
+      closed = true;
+      expiry.cancel(false);
+      endAttribution.run();
+    }
+
+    try (stream) {
+      if (loss != null && !(done && hasOutlasted(loss))) {
+        throw new LockLostException(loss);
+      }
+      // An interrupt would close the connection, so another thread sends the request.
+      var sending = CompletableFuture.supplyAsync(() -> send(done, keepMs), Background.THREADS);
+      report(sending.join(), done);
+    }
+  }
+
+  /**
+   * Reports whether the sidecar has kept the lock beyond a loss that only this client's timer has
+   * declared, as happens while this process is paused.
+   */
+  private boolean hasOutlasted(String loss) {
+    if (!loss.equals("expired") && !loss.equals("shutdown")) {
+      return false;
+    }
+
+    // A lock that is really ending is still valid for the margin. Its work was told to stop.
+    long validForMs = CompletableFuture.supplyAsync(release::validForMs, Background.THREADS).join();
+    return validForMs > 2 * validity.marginMs;
+  }
+
+  /** Returns the error, or null. */
+  private LockException send(boolean done, Double keepMs) {
+    try {
+      if (done) {
+        release.recordSuccess(keepMs);
+      } else {
+        release.send();
+      }
+    } catch (LockException e) {
+      return e;
+    } catch (InterruptedException e) {
+      return new UnavailableException(new Problem("the release was interrupted", ""));
+    }
+
+    // A stream that is read to its end leaves a reusable connection, not a port in TIME_WAIT.
+    stream.setTimeout(STREAM_END_TIMEOUT_MS);
+    streamEnded.join();
+    return null;
+  }
+
+  private void report(LockException error, boolean done) {
+    if (error == null) {
+      return;
+    }
+
+    synchronized (mutex) {
+      if (error instanceof LockLostException) {
+        lossReason = ((LockLostException) error).reason();
+      } else if (reportedLoss != null) {
+        lossReason = reportedLoss;
+        throw new LockLostException(lossReason);
+      } else if (!done) {
+        return; // the lock was valid until the work ended, and closing the stream releases it
+      }
+    }
+    error.fillInStackTrace(); // show the caller, not the background thread
+    throw error;
+  }
+}

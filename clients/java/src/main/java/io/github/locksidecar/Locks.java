@@ -1,0 +1,73 @@
+package io.github.locksidecar;
+
+import java.time.Duration;
+import java.util.function.Consumer;
+
+/**
+ * The operations of a {@link LockClient}. Code that depends on this interface can be tested without
+ * a sidecar.
+ */
+public interface Locks {
+  /** Acquires an exclusive lock, however long that takes. */
+  default Lock acquire(String key) throws InterruptedException {
+    return acquire(key, LockOptions.defaults());
+  }
+
+  /**
+   * Acquires an exclusive lock.
+   *
+   * @throws LockHeldException if another client holds it for the whole wait
+   */
+  default Lock acquire(String key, Duration wait) throws InterruptedException {
+    return acquire(key, LockOptions.defaults().withWait(wait));
+  }
+
+  /**
+   * Acquires a lock, a shared lock or a permit of a semaphore.
+   *
+   * @throws LockHeldException if other clients hold it for the whole wait
+   */
+  Lock acquire(String key, LockOptions options) throws InterruptedException;
+
+  /** Runs the work once for the ID, with the default options. */
+  default <E extends Exception> boolean once(String key, String id, Work<E> work)
+      throws E, InterruptedException {
+    return once(key, id, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Runs the work on this thread unless it has already succeeded for the ID, and reports whether
+   * it ran.
+   *
+   * <p>The success is recorded when the work returns. The work must therefore wait for any future
+   * and commit any transaction. If it stops before it is complete, it must throw, also after
+   * {@link Lock#isHeld} has returned false.
+   */
+  <E extends Exception> boolean once(String key, String id, LockOptions options, Work<E> work)
+      throws E, InterruptedException;
+
+  /** Runs the work as the leader, with the default options. */
+  default <E extends Exception> void lead(String key, Work<E> work) throws E, InterruptedException {
+    lead(key, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Waits for the lock without a time limit, and runs the work as the leader on a new thread.
+   *
+   * <p>If the lock is lost, this method interrupts the work, waits for it to end, and campaigns
+   * again. If the caller is interrupted, it interrupts the work, waits for it to end, releases the
+   * lock and throws. Otherwise it returns or throws when the work does. {@link Lock#lost} completes
+   * before each release, so timers and threads that watch it stop too.
+   */
+  <E extends Exception> void lead(String key, LockOptions options, Work<E> work)
+      throws E, InterruptedException;
+
+  /** Returns the holders in all pods. */
+  Holders holders(String key) throws InterruptedException;
+
+  /**
+   * Passes the holders to the listener on this thread, and again after each change. It reconnects
+   * after a failure, and runs until the thread is interrupted or the listener throws.
+   */
+  void watch(String key, Consumer<Holders> listener) throws InterruptedException;
+}

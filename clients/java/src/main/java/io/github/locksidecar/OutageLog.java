@@ -1,0 +1,124 @@
+package io.github.locksidecar;
+
+import static java.lang.System.Logger.Level.INFO;
+import static java.lang.System.Logger.Level.WARNING;
+
+import java.util.concurrent.Future;
+
+/** Logs the start and the end of an outage that calls are waiting out. */
+final class OutageLog {
+  /** How often a client whose requests are waiting checks the sidecar. */
+  private static final double PROBE_INTERVAL_MS = 5000;
+
+  private static final double PROBE_TIMEOUT_MS = 10_000;
+
+  /** Limits the log if failures and successes alternate. */
+  private static final double MIN_WARNING_INTERVAL_MS = 10_000;
+
+  private static final String STATE_UNKNOWN =
+      "the sidecar cannot read the lock from its store; the sidecar's log has the cause";
+
+  private final Sidecar sidecar;
+
+  // Guarded by this.
+  private boolean failing;
+  private double warnedAt = Double.NEGATIVE_INFINITY;
+  private double probedAt = Double.NEGATIVE_INFINITY;
+
+  OutageLog(Sidecar sidecar) {
+    this.sidecar = sidecar;
+  }
+
+  void failed(String cause) {
+    synchronized (this) {
+      if (failing || Background.now() - warnedAt < MIN_WARNING_INTERVAL_MS) {
+        return;
+      }
+      failing = true;
+      warnedAt = Background.now();
+    }
+    String url = sidecar.endpoint.url;
+    sidecar.logger.log(WARNING, "locks are unavailable; still waiting for " + url + ": " + cause);
+  }
+
+  void succeeded() {
+    synchronized (this) {
+      if (!failing) {
+        return;
+      }
+      failing = false;
+    }
+    sidecar.logger.log(INFO, "locks are available again at " + sidecar.endpoint.url);
+  }
+
+  /**
+   * Checks the sidecar and its store until the result is stopped. A queued request gets no
+   * response, so it shows neither a failure nor a recovery.
+   */
+  Probes probeWhileWaiting(String key) {
+    var probes = new Probes(key);
+    probes.schedule();
+    return probes;
+  }
+
+  /** Lets one of the waiting requests probe in each interval. */
+  private synchronized boolean claimProbe() {
+    if (Background.now() - probedAt < PROBE_INTERVAL_MS) {
+      return false;
+    }
+    probedAt = Background.now();
+    return true;
+  }
+
+  /** The checks for one waiting request. */
+  final class Probes {
+    private final String key;
+    private volatile boolean stopped; // the waiting request then has a newer result
+    private volatile Future<?> timer;
+
+    private Probes(String key) {
+      this.key = key;
+    }
+
+    void stop() {
+      stopped = true;
+      timer.cancel(false);
+    }
+
+    private void schedule() {
+      timer = Background.schedule(PROBE_INTERVAL_MS, this::tick);
+    }
+
+    private void tick() {
+      if (stopped) {
+        return;
+      }
+      if (claimProbe()) {
+        Background.THREADS.execute(this::probe);
+      } else {
+        schedule();
+      }
+    }
+
+    private void probe() {
+      try {
+        Json holders = sidecar.call(new Request("GET", "holders", key), PROBE_TIMEOUT_MS);
+        if (stopped) {
+          return;
+        }
+        if (holders.string("state").equals("unknown")) {
+          failed(STATE_UNKNOWN);
+        } else {
+          succeeded();
+        }
+      } catch (LockException e) {
+        if (!stopped && e.isTemporary()) {
+          failed(e.getMessage());
+        }
+      } catch (InterruptedException e) {
+        return;
+      }
+      schedule();
+    }
+  }
+}
