@@ -2,6 +2,7 @@ package clients
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -185,4 +186,20 @@ func leader(t *trial) {
 	c.want("entered")
 	c.leave()
 	s.wantFree("k")
+}
+
+func leadEndStopsBackgroundWork(t *trial) {
+	s, d := t.start()
+	for command, last := range map[string]string{"leave": "ended", "fail": "error"} {
+		a := d.start("lead", "key=k", "background=true", longTTL)
+		a.want("entered")
+		a.wantSilent()
+
+		a.send(command)
+		got := []string{a.next().word, a.next().word}
+		if !slices.Contains(got, "stopped") || !slices.Contains(got, last) {
+			t.Errorf("after %s, the task wrote %v, want stopped and %s", command, got, last)
+		}
+		s.wantFree("k")
+	}
 }

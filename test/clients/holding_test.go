@@ -194,3 +194,23 @@ func releaseOnlyOwnGrant(t *trial) {
 	s.wantHeld("k", b.token)
 	b.leave()
 }
+
+// The sidecar's own event arrives only after the client's timer has fired.
+func causeShutdown(t *trial) {
+	s, d := t.start()
+	a := d.hold("key=k", longTTL)
+
+	s.Signal(syscall.SIGTERM)
+	a.want("lost", "cause=shutdown")
+	a.send("leave").want("error", "kind=lost")
+}
+
+func drainIsNoShutdown(t *trial) {
+	s, d := t.start()
+	a := d.hold("key=k", "max_hold_ms=5000")
+
+	s.Must(http.StatusNoContent, "POST", "/drain", "")
+	if cause := a.want("lost").fields["cause"]; cause != "expired" && cause != "max_hold" {
+		t.Errorf("cause = %q, want expired or max_hold", cause)
+	}
+}

@@ -59,8 +59,12 @@ func prepareJava(t *testing.T, source string) []string {
 	args = append(args, javaSources(t, filepath.Join(sidecartest.Root, "clients/java/src/main/java"))...)
 	compile(t, "javac", args...)
 
+	// Loading a class from a directory would need a file descriptor.
+	jar := filepath.Join(t.TempDir(), "driver.jar")
+	compile(t, "jar", "--create", "--file", jar, "-C", classes, ".")
+
 	mainClass := strings.TrimSuffix(filepath.Base(source), ".java")
-	return []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classes, mainClass} // uses less CPU time
+	return []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", jar, mainClass} // uses less CPU time
 }
 
 func javaSources(t *testing.T, dir string) (paths []string) {

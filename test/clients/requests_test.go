@@ -3,6 +3,7 @@ package clients
 import (
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -124,4 +125,16 @@ func unixSocket(t *trial) {
 	d.hold("key=k", longTTL)
 	d.Kill()
 	s.awaitFree("k")
+}
+
+func foreignGrant(t *trial) {
+	s := startSidecar(t.T)
+	for key, change := range map[string]func(*url.URL){
+		"other": func(u *url.URL) { u.Path = "/locks/other" },
+		"k":     func(u *url.URL) { u.RawQuery = strings.Replace(u.RawQuery, "owner=", "owner=other", 1) },
+	} {
+		d := t.driver(s.proxy(changeRequests(change)))
+		d.start("lock", "key=k", longTTL).want("error", "kind=unavailable")
+		s.awaitFree(key)
+	}
 }

@@ -125,12 +125,16 @@ func (t *task) duration(name string) time.Duration {
 func (t *task) block(stopsByItself bool) client.Work {
 	return func(ctx context.Context, lock *client.Lock) error {
 		t.write("entered", "token", fmt.Sprint(lock.FencingToken))
+		if t.fields.Has("background") {
+			context.AfterFunc(ctx, func() { t.write("stopped") })
+		}
+
 		stop := ctx.Done()
 		for {
 			select {
 			case <-stop:
 				stop = nil
-				t.write(kindOf(context.Cause(ctx)))
+				t.writeStop(context.Cause(ctx))
 				if stopsByItself {
 					return nil
 				}
@@ -145,6 +149,14 @@ func (t *task) block(stopsByItself bool) client.Work {
 			}
 		}
 	}
+}
+
+func (t *task) writeStop(reason error) {
+	if loss, ok := errors.AsType[*client.Error](reason); ok {
+		t.write(kindOf(reason), "cause", loss.Cause)
+		return
+	}
+	t.write(kindOf(reason))
 }
 
 func (t *task) watch(ctx context.Context, locks *client.Client, key string) error {

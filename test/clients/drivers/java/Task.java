@@ -115,7 +115,7 @@ final class Task extends Thread {
 
   private void block(Lock lock) throws WorkException {
     emit("entered token=" + lock.fencingToken());
-    lock.lost().thenRun(() -> emit("lost"));
+    lock.lost().thenAccept(loss -> emit("lost cause=" + loss.reason()));
 
     boolean canceled = false;
     try {
@@ -137,6 +137,9 @@ final class Task extends Thread {
 
   private void leaderBlock(Lock lock) throws WorkException {
     emit("entered token=" + lock.fencingToken());
+    if (fields.containsKey("background")) {
+      lock.lost().thenRun(() -> emit("stopped"));
+    }
     try {
       obey(lock);
     } catch (InterruptedException e) {

@@ -36,19 +36,28 @@ class Task {
     };
   }
 
-  block(lock, returnWhenStopped) {
-    return new Promise((resolve, reject) => {
-      this.commands = {
-        leave: resolve,
-        fail: () => reject(new WorkError('the work failed')),
-        check: () => this.emit('checked', { held: lock.held }),
-      };
-      this.emit('entered', { token: lock.fencingToken });
-      lock.signal.addEventListener('abort', () => {
-        this.emit(lock.signal.reason instanceof LockLostError ? 'lost' : 'canceled');
-        if (returnWhenStopped) resolve();
+  async block(lock, isLeader) {
+    const { signal } = lock;
+    let onAbort;
+    try {
+      await new Promise((resolve, reject) => {
+        this.commands = {
+          leave: resolve,
+          fail: () => reject(new WorkError('the work failed')),
+          check: () => this.emit('checked', { held: lock.held }),
+        };
+        onAbort = () => {
+          if (signal.reason instanceof LockLostError) this.emit('lost', { cause: signal.reason.reason });
+          else this.emit('canceled');
+          if (isLeader) resolve();
+        };
+        this.emit('entered', { token: lock.fencingToken });
+        signal.addEventListener('abort', onAbort);
+        if (this.fields.background) signal.addEventListener('abort', () => this.emit('stopped'));
       });
-    });
+    } finally {
+      if (isLeader) signal.removeEventListener('abort', onAbort);
+    }
   }
 
   emitHolders({ holders }) {

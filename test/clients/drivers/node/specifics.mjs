@@ -5,7 +5,7 @@ import { getEventListeners } from 'node:events';
 import test from 'node:test';
 import { setImmediate as pollSockets, setTimeout as sleep } from 'node:timers/promises';
 
-import { Client, InvalidRequestError, LockLostError } from '../../../../clients/node/index.js';
+import locksidecar, { Client, InvalidRequestError, LockError, LockLostError, NoResponseError } from '../../../../clients/node/index.js';
 
 const locks = new Client();
 
@@ -65,4 +65,47 @@ test('a generator function is not recorded as done', async () => {
     await assert.rejects(locks.once('generator', '1', work), InvalidRequestError);
   }
   assert.equal(await locks.once('generator', '1', () => {}), true);
+});
+
+test('a key of the wrong type is named in the error', async () => {
+  await assert.rejects(locks.acquire(42), /invalid key: pass a string, not a value of type number/);
+});
+
+test('once records work that blocked the event loop while the sidecar renewed the lock', async () => {
+  const work = (lock) => {
+    while (lock.held) blockEventLoop(0.05);
+  };
+  assert.equal(await locks.once('blocked', '1', { ttlMs: 4000 }, work), true);
+  assert.equal(await locks.once('blocked', '1', work), false);
+});
+
+test('lead aborts its signal before the release, and withLock does not abort it', async () => {
+  let holders;
+  await locks.lead('resigned', (lock) => {
+    lock.signal.addEventListener('abort', () => {
+      holders = `held=${lock.held} ${execFileSync('locksidecar', ['status', 'resigned', '--output=json'])}`;
+    });
+  });
+  assert.match(holders, /^held=false .*"state": ?"held"/s);
+
+  const signal = await locks.withLock('resigned', (lock) => lock.signal);
+  assert.equal(signal.aborted, false);
+});
+
+test('await using releases the lock', async () => {
+  const lock = await locks.acquire('disposed');
+  await lock[Symbol.asyncDispose || Symbol.for('Symbol.asyncDispose')]();
+  assert.equal(lock.held, false);
+  await locks.withLock('disposed', { waitMs: 0 }, () => {});
+});
+
+test('every error is exported, and can be created with or without a message', async () => {
+  await assert.rejects(new Client({ url: `unix://${process.cwd()}/missing` }).holders('k'), NoResponseError);
+
+  const types = Object.values(locksidecar).filter((type) => type !== Client);
+  assert.equal(types.length, 6);
+  for (const Type of types) {
+    assert.ok(new Type() instanceof LockError);
+    assert.equal(new Type('the text').message, 'the text');
+  }
 });

@@ -1,0 +1,81 @@
+package clients
+
+import (
+	"strings"
+	"syscall"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+// The messages that every client logs. No driver configures its logging.
+const (
+	outageMessage   = "locks are unavailable"
+	recoveryMessage = "locks are available again"
+)
+
+func (d *driver) awaitLog(text string) {
+	d.t.Helper()
+	verify.Eventually(d.t, "the driver logs "+text, func() bool { return strings.Contains(d.Stderr.String(), text) })
+}
+
+// wantOneOutage checks that the driver has logged one outage and its end.
+func (d *driver) wantOneOutage() {
+	d.t.Helper()
+	d.awaitLog(recoveryMessage)
+	for _, message := range []string{outageMessage, recoveryMessage} {
+		verify.Equal(d.t, "number of messages with "+message, strings.Count(d.Stderr.String(), message), 1)
+	}
+}
+
+// The recovery is logged although the requests stay in the queue.
+func logMissingSidecar(t *trial) {
+	redis := redistest.Start(t)
+	other := startSidecarOn(t.T, redis)
+	token := other.acquire("k", "")
+
+	address := freeAddress()
+	d := t.driver("http://" + address)
+	a := d.start("lock", "key=k", "wait_ms=forever", "shared=true")
+	b := d.start("lock", "key=k", "wait_ms=forever", "shared=true")
+	d.awaitLog(outageMessage)
+	d.awaitLog(address)
+
+	startSidecar(t.T, "LISTEN="+address, "REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr())
+	d.wantOneOutage()
+
+	other.release("k", token)
+	a.want("entered")
+	b.want("entered")
+}
+
+func logRefusedPassword(t *trial) {
+	redis := redistest.Start(t)
+	admin := redis.Dial()
+	setPassword := func(password string) {
+		if _, err := admin.Do("CONFIG", "SET", "requirepass", password); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setPassword("example")
+
+	_, d := t.start("REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr())
+	a := d.start("lock", "key=k", "wait_ms=forever")
+	d.awaitLog("credentials") // from the sidecar's detail
+
+	setPassword("")
+	a.want("entered")
+	d.wantOneOutage()
+}
+
+// The kernel still accepts connections for a stopped process.
+func logHungSidecar(t *trial) {
+	s, d := t.start()
+	pause(t.T, s.pid)
+	a := d.start("lock", "key=k", "wait_ms=forever")
+	d.awaitLog(outageMessage)
+
+	s.Signal(syscall.SIGCONT)
+	a.want("entered")
+	d.wantOneOutage()
+}
