@@ -18,7 +18,7 @@
 //  2. A waiter's lease is kept alive by its own loop, not by polling (session.go).
 //  3. A release is complete only when etcd has confirmed it (release.go).
 //  4. A lease is not a timer, because an election restarts it. The end of a minimum hold
-//     is stored in the entry (release.go).
+//     is stored in the entry (release.go), and its lease is shared (minhold.go).
 //  5. A fencing token belongs to one creation of one entry (acquire.go, fence.go).
 //  6. A renewal counts only in the raft term in which its lease was granted (lease.go).
 //  7. All calls and streams share one error policy (cluster.go).
@@ -87,6 +87,8 @@ type Store struct {
 	viewChecks  coalescer[string, *queue]       // by dir
 	permitReads coalescer[string, *queue]       // by limitDir
 	expiryReads coalescer[int64, time.Duration] // by lease ID
+
+	sharedLeases coalescer[int64, time.Duration] // by lease ID
 
 	// These constants are fields, so that tests can change them.
 	recordDelay time.Duration
