@@ -6,6 +6,7 @@ import pickle
 import socket
 import tempfile
 import threading
+import typing
 import unittest
 from unittest import mock
 
@@ -66,6 +67,37 @@ class SettingsTest(unittest.TestCase):
         for options in [{"wait": "30s"}, {"wait": True}, {"ttl": float("nan")}, {"max_hold": float("inf")}]:
             with self.subTest(options), self.assertRaisesRegex(locksidecar.InvalidRequest, next(iter(options))):
                 locksidecar.Client().lock("k", **options)
+
+    def test_text_of_the_wrong_type(self):
+        locks = locksidecar.Client()
+        calls = [
+            locks.lock,
+            locks.holders,
+            lambda key: next(locks.watch(key)),
+            lambda key: locks.once(key, "1", print),
+            lambda key: locks.lead(key, print),
+        ]
+        for call in calls:
+            for key in (42, None, b"k"):
+                self.assertRaisesRegex(locksidecar.InvalidRequest, "key must be a string", call, key)
+        self.assertRaisesRegex(locksidecar.InvalidRequest, "note must be a string", locks.lock, "k", note=42)
+
+
+class TestingTest(unittest.TestCase):
+    def test_errors_can_be_created(self):
+        for kind in locksidecar.Error.__subclasses__():
+            self.assertIs(getattr(locksidecar, kind.__name__), kind)
+            self.assertEqual((str(kind("text")), kind().status, kind().detail), ("text", 0, ""))
+
+    def test_locks_can_be_created_and_lost(self):
+        for kind in (locksidecar.Lock, locksidecar.AsyncLock):
+            lock = kind("k", fencing_token=7)
+            self.assertEqual((lock.key, lock.fencing_token, lock.held()), ("k", 7, True))
+            lock.lost.set()
+            self.assertFalse(lock.held())
+
+    def test_return_type_of_lock_is_exported(self):
+        self.assertIs(typing.get_type_hints(locksidecar.Client.lock)["return"], locksidecar.LockContext)
 
 
 class ErrorTest(unittest.TestCase):

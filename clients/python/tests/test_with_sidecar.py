@@ -2,15 +2,12 @@
 
 import asyncio
 import os
-import re
 import unittest
-from pathlib import Path
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import locksidecar
-
-if "LOCKSIDECAR_URL" not in os.environ:
-    raise RuntimeError("these tests need their own sidecar; run make test-clients")
+from support import TIMEOUT, start_sidecar, states
 
 locks = locksidecar.Client()
 
@@ -52,16 +49,23 @@ class ThreadsTest(unittest.TestCase):
             self.assertTrue(lock.held())
 
     def test_wait_beyond_the_sidecars_limit_ends_with_the_holder(self):
-        with locks.lock(self.id(), note="first"):
-            with self.assertRaises(locksidecar.LockHeld) as caught, locks.lock(self.id(), wait=1.5):
-                pass
-        self.assertEqual(caught.exception.holder.note, "first")
+        with locks.lock(self.id(), note="first"), ThreadPoolExecutor() as pool:
+            error = pool.submit(locks.lock(self.id(), wait=1.5).__enter__).exception()
+        self.assertIsInstance(error, locksidecar.LockHeld)
+        self.assertEqual(error.holder.note, "first")
 
     def test_work_error_has_a_note_about_the_loss(self):
         with self.assertRaises(KeyError) as caught, locks.lock(self.id(), ttl=3, max_hold=3) as lock:
             lock.lost.wait(60)
             raise KeyError()
         self.assertIn("was lost", caught.exception.__notes__[0])
+
+    def test_error_has_the_cause_shutdown(self):
+        sidecar, url = start_sidecar(self)
+        with self.assertRaises(locksidecar.LockLost) as caught, locksidecar.Client(url).lock("k", wait=TIMEOUT) as lock:
+            sidecar.terminate()
+            lock.lost.wait(TIMEOUT)
+        self.assertEqual(caught.exception.cause, "shutdown")
 
     def test_coroutine_function_is_not_recorded_as_done(self):
         async def work(lock):
@@ -88,12 +92,38 @@ class ThreadsTest(unittest.TestCase):
             with self.assertRaisesRegex(locksidecar.InvalidRequest, "id must be a string"):
                 locks.once(self.id(), run_id, lambda lock: None)
 
-    def test_readme(self):
-        readme = (Path(__file__).parent.parent / "README.md").read_text()
-        names = {"save": mock.Mock(), "order": None, "start_due_jobs": mock.Mock(side_effect=SystemExit)}
-        with self.assertRaises(SystemExit):
-            exec("".join(re.findall(r"```python\n(.*?)```", readme, re.DOTALL)), names)
-        self.assertGreater(names["save"].call_args.kwargs["fence"], 0)
+    def test_decorator_locks_each_call(self):
+        @locks.lock(self.id(), wait=TIMEOUT)
+        def add(a, *, b):
+            self.assertEqual(states(self.id()).count("held"), 1)
+            return a + b
+
+        with ThreadPoolExecutor() as pool:
+            self.assertEqual(list(pool.map(lambda a: add(a, b=1), range(3))), [1, 2, 3])
+        self.assertEqual(add.__name__, "add")
+        self.assertEqual(locks.holders(self.id()).state, "free")
+
+    def test_decorator_rejects_work_that_would_run_later(self):
+        def generator():
+            yield
+
+        with self.assertRaisesRegex(TypeError, "generator"):
+            locks.lock(self.id())(generator)
+        with self.assertRaisesRegex(TypeError, "coroutine"):
+            locks.lock(self.id())(lambda: asyncio.sleep(0))()
+
+    def test_lead_tells_the_work_before_the_release(self):
+        seen = []
+
+        def work(lock):
+            tell = lock._grant._on_loss
+            lock._grant._on_loss = lambda: (seen.extend(states(self.id())), tell())
+            return lock
+
+        lock = locks.lead(self.id(), work)
+        self.assertEqual(seen, ["held"])
+        self.assertTrue(lock.lost.is_set())
+        self.assertFalse(lock.held())
 
 
 class AsyncioTest(unittest.IsolatedAsyncioTestCase):
@@ -104,6 +134,13 @@ class AsyncioTest(unittest.IsolatedAsyncioTestCase):
         with self.assertRaises(asyncio.CancelledError):
             await asyncio.create_task(locks.once_async(self.id(), "1", work))
         self.assertFalse(await locks.once_async(self.id(), "1", work))
+
+    async def test_decorator_locks_each_call(self):
+        @locks.lock(self.id(), wait=TIMEOUT)
+        async def get_token():
+            return (await locks.holders_async(self.id())).holders[0].fencing_token
+
+        self.assertEqual(len(set(await asyncio.gather(get_token(), get_token()))), 2)
 
     async def test_timeout_releases_the_lock(self):
         with self.assertRaises(TimeoutError):

@@ -5,6 +5,7 @@
         save(order, fence=lock.fencing_token)
 """
 
+from ._block import LockContext
 from ._client import Client
 from ._errors import Error, InvalidRequest, LockHeld, LockLost, Unavailable
 from ._holders import Holder, Holders
@@ -20,6 +21,7 @@ __all__ = [
     "Holders",
     "InvalidRequest",
     "Lock",
+    "LockContext",
     "LockHeld",
     "LockLost",
     "Unavailable",

@@ -4,8 +4,10 @@ import os
 from typing import Any
 
 from ._clock import Validity, now
-from ._errors import Error, Unavailable, is_temporary
+from ._errors import Error, LockHeld, Unavailable, is_temporary
 from ._grant import Grant, grant_target
+from ._network import NetworkError, Timeout
+from ._outage import Check, Outage
 from ._request import Request
 from ._response import Response, malformed
 from ._retry import Backoff, Wait
@@ -17,38 +19,56 @@ MAX_MEASUREMENT = 10.0
 GRANT_FIELDS = {"key", "owner", "fencing_token", "valid_for_ms", "valid_until_boottime_ms"}
 
 
-async def acquire(transport: Transport, runtime: Runtime, request: Request) -> Grant:
+async def acquire(transport: Transport, runtime: Runtime, outage: Outage, request: Request, seconds: float) -> Grant:
     """Retries until the lock is granted or the wait is over."""
-    wait = Wait(request.wait)
+    wait = Wait(seconds)
     backoff = Backoff()
     while True:
         parameter, deadline = wait.next_attempt()
         try:
-            return await attempt(transport, runtime, f"{request.target}&wait={parameter}", deadline)
+            return await attempt(transport, runtime, outage, request, parameter, deadline)
         except Error as error:
             if error.code == "invalid_wait" and wait.refused():
                 continue
             if parameter == "forever" and isinstance(error.__cause__, TimeoutError):
                 continue  # a last attempt without a wait finds out who holds the lock
+            if isinstance(error, LockHeld):
+                outage.end()
 
             retry = is_temporary(error) or error.code in ("held", "wait_timeout", "queued")
             if not retry or wait.remaining() == 0:
                 raise
+            if is_temporary(error):
+                outage.begin(error)
         await runtime.sleep(min(backoff.next(), wait.remaining()))
 
 
-async def attempt(transport: Transport, runtime: Runtime, target: str, deadline: float) -> Grant:
+async def attempt(
+    transport: Transport, runtime: Runtime, outage: Outage, request: Request, wait: str, deadline: float
+) -> Grant:
     # With an owner, the sidecar refuses a DELETE that does not name this grant.
     owner = f"py-{os.getpid()}-{os.urandom(8).hex()}"
+    target = f"{request.target}&wait={wait}&owner={owner}"
+    check = Check(transport, runtime, outage, request.key)
     sent_at = now()
-    stream = await transport.stream(runtime, "POST", f"{target}&owner={owner}", deadline)
     try:
+        stream = await transport.stream(runtime, "POST", target, deadline, on_silence=check.start)
+    except BaseException:
+        check.stop()
+        raise
+
+    try:
+        check.stop()
         data = await read_grant(stream, deadline)
+        if (data["key"], data["owner"]) != (request.key, owner):
+            raise NetworkError("the response is a grant for another key or owner")
+        outage.end()
+
         validity = await measure_validity(transport, runtime, data, sent_at)
         if now() >= validity.deadline:
-            raise Unavailable("the lock had expired when its grant arrived") from TimeoutError()
+            raise Unavailable("the lock had expired when its grant arrived") from Timeout()
         return Grant(transport, runtime, stream, data, validity)
-    except OSError as error:
+    except NetworkError as error:
         transport.finish(stream)
         raise transport.unreachable(error)
     except BaseException:

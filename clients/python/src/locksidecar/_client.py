@@ -1,20 +1,22 @@
 """The public entry point."""
 
 import asyncio
-import inspect
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from contextlib import closing
 from typing import TypeVar
 
+from ._block import Block, LockContext
 from ._errors import LockHeld
 from ._holders import Holders
-from ._lock import AsyncLock, Block, Lock, LockContext
+from ._lock import AsyncLock, Lock
+from ._outage import Outage
 from ._request import Duration, Request
 from ._runtime import ASYNCIO, THREADS, run
 from ._settings import Token, parse_url
 from ._transport import Transport
 from ._watch import Watch, get_holders
+from ._work import check_succeeded, not_deferred
 
 T = TypeVar("T")
 
@@ -34,6 +36,7 @@ class Client:
         http://127.0.0.1:5625. The default token is in the file LOCKSIDECAR_API_TOKEN_FILE.
         """
         self._transport = Transport(parse_url(url), Token(token))
+        self._outage = Outage(self._transport.url)
 
     def lock(
         self,
@@ -46,10 +49,11 @@ class Client:
         limit: int | None = None,
         shared: bool = False,
     ) -> LockContext:
-        """Holds a lock during a with or async with statement. Locks are not reentrant.
+        """Holds a lock during a with or async with statement, or during each call of a decorated function.
 
-        Entering raises LockHeld or Unavailable when the wait is over. Leaving raises
-        LockLost if the lock was lost, unless the block has raised its own exception.
+        Entering raises LockHeld or Unavailable when the wait is over. Locks are not
+        reentrant: a block that would wait for an enclosing one raises LockHeld at once.
+        Leaving raises LockLost if the lock was lost, unless the block has raised its own exception.
 
         Args:
             wait: How long to wait for the lock. None is unlimited, and 0 is one attempt.
@@ -60,7 +64,7 @@ class Client:
             shared: Allows other shared holders: a read lock.
         """
         request = Request(key, wait=wait, ttl=ttl, max_hold=max_hold, note=note, limit=limit, shared=shared)
-        return Block(self._transport, request)
+        return Block(self._transport, self._outage, request)
 
     def once(
         self,
@@ -77,13 +81,14 @@ class Client:
         """Calls work under a lock, unless it has succeeded for this key and ID. Reports whether it ran.
 
         If work returns, its success is recorded for keep (default: 24 hours). If it raises
-        an exception or the process dies, the next caller runs it again. The other options
-        and the exceptions are those of lock.
+        an exception or the process dies, the next caller runs it again. Commit database
+        transactions inside work. The other options and the exceptions are those of lock.
         """
-        block = Block(self._transport, Request(key, wait=wait, ttl=ttl, max_hold=max_hold, note=note).once(id, keep))
+        request = Request(key, wait=wait, ttl=ttl, max_hold=max_hold, note=note).once(id, keep)
+        block = Block(self._transport, self._outage, request)
         try:
             with block as lock:
-                call(work, lock)
+                check_succeeded(not_deferred(work(lock)))
         except LockHeld as error:
             if block.entered or error.code != "done":
                 raise
@@ -102,10 +107,11 @@ class Client:
         note: str | None = None,
     ) -> bool:
         """Like once, for asyncio."""
-        block = Block(self._transport, Request(key, wait=wait, ttl=ttl, max_hold=max_hold, note=note).once(id, keep))
+        request = Request(key, wait=wait, ttl=ttl, max_hold=max_hold, note=note).once(id, keep)
+        block = Block(self._transport, self._outage, request)
         try:
             async with block as lock:
-                await work(lock)
+                check_succeeded(await work(lock))
         except LockHeld as error:
             if block.entered or error.code != "done":
                 raise
@@ -123,14 +129,15 @@ class Client:
         """Waits to become the leader and calls work, which must return when lock.lost is set.
 
         After a loss, it discards work's result or exception and campaigns again. Otherwise
-        it ends with that result or exception. The options are those of lock.
+        it ends with that result or exception, and sets lock.lost for anything that work has
+        left running. The options are those of lock.
         """
         request = Request(key, ttl=ttl, max_hold=max_hold, note=note)
         while True:
-            block = Block(self._transport, request)
+            block = Block(self._transport, self._outage, request, leads=True)
             try:
                 with block as lock:
-                    return call(work, lock)
+                    return not_deferred(work(lock))
             except Exception:
                 if not block.lost:
                     raise
@@ -148,7 +155,7 @@ class Client:
         """Like lead, for asyncio."""
         request = Request(key, ttl=ttl, max_hold=max_hold, note=note)
         while True:
-            block = Block(self._transport, request)
+            block = Block(self._transport, self._outage, request, leads=True)
             try:
                 async with block as lock:
                     return await work(lock)
@@ -167,23 +174,12 @@ class Client:
 
     def watch(self, key: str) -> Generator[Holders, None, None]:
         """Yields the holders of a lock, and then each change. It reconnects, which repeats the state."""
-        with closing(Watch(self._transport, THREADS, key)) as watch:
+        with closing(Watch(self._transport, THREADS, self._outage, key)) as watch:
             while True:
                 yield run(watch.next())
 
     async def watch_async(self, key: str) -> AsyncGenerator[Holders, None]:
         """Like watch, for asyncio."""
-        with closing(Watch(self._transport, ASYNCIO, key)) as watch:
+        with closing(Watch(self._transport, ASYNCIO, self._outage, key)) as watch:
             while True:
                 yield await watch.next()
-
-
-def call(work: Callable[[Lock], T], lock: Lock) -> T:
-    """Calls work. A coroutine or generator function would return without having done anything."""
-    result = work(lock)
-    if inspect.iscoroutine(result):
-        result.close()
-        raise TypeError("work is a coroutine function; use once_async or lead_async")
-    if inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise TypeError("work returned a generator, which would not run under the lock")
-    return result

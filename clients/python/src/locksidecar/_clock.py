@@ -32,11 +32,14 @@ class Validity:
         """When to signal the loss: shortly before the validity ends."""
         self.observe(grant, received_at)
 
+    def deadline_of(self, message: dict[str, Any]) -> float:
+        valid_until: float = message["valid_until_boottime_ms"] / 1000
+        return valid_until + self._offset - self._margin
+
     def observe(self, message: dict[str, Any], received_at: float) -> None:
-        valid_until = message["valid_until_boottime_ms"] / 1000
-        written_at = valid_until - message["valid_for_ms"] / 1000
+        written_at = (message["valid_until_boottime_ms"] - message["valid_for_ms"]) / 1000
         drift = abs(received_at - self._measured_at) * MAX_DRIFT
 
         self._offset = min(received_at - written_at, self._offset + drift)
         self._measured_at = received_at
-        self.deadline = valid_until + self._offset - self._margin
+        self.deadline = self.deadline_of(message)

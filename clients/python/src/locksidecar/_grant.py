@@ -1,12 +1,15 @@
 """A lock from its grant to its release."""
 
 import os
+import time
 from collections.abc import Callable
 from typing import Any
 
 from . import _sockets
 from ._clock import Validity, now
 from ._errors import Error, LockLost, Unavailable, is_temporary, lock_lost
+from ._expiry import ExpiryCause
+from ._network import NetworkError, Timeout, out_of_descriptors
 from ._response import Response
 from ._runtime import Background, Runtime
 from ._transport import Transport, escape
@@ -15,10 +18,16 @@ RELEASE_TIMEOUT = 5.0
 STREAM_END_TIMEOUT = 1.0
 RECORD_TIMEOUT = 60.0
 RECORD_PAUSE = 0.25
+CATCH_UP_TIMEOUT = 1.0
+CATCH_UP_PAUSE = 0.001
 
 
 def grant_target(data: dict[str, Any]) -> str:
     return f"/locks/{escape(data['key'])}?owner={escape(data['owner'])}&fencing_token={data['fencing_token']}"
+
+
+def has_validity(name: str, data: dict[str, Any]) -> bool:
+    return name not in ("lost", "released") and "valid_for_ms" in data and "valid_until_boottime_ms" in data
 
 
 class Grant:
@@ -36,15 +45,23 @@ class Grant:
         self.loss = ""
         """The cause of a loss during the work."""
 
+        self.observed = False
+        """Whether the work can know of a loss, and so may have returned early because of it."""
+
+        self.signals_end = False
+        """Whether the end of the work is signaled like a loss."""
+
         self._transport = transport
         self._runtime = runtime
         self._stream = stream
         self._target = grant_target(data)
         self._validity = validity
-        self._pid = os.getpid()
+        self._pid = stream.process.pid
         self._on_loss: Callable[[], None] = lambda: None
         self._reader: Background | None = None
         self._work_ended = False
+        self._expiry_cause = ExpiryCause(data)
+        self._timed_out = False  # the loss follows from the client's clock; the sidecar has not reported it
         self._finished = False  # the connection is closed or back in the pool
         self._stream_loss = ""  # a loss that the stream has shown, also after the work
 
@@ -61,18 +78,22 @@ class Grant:
     def held(self) -> bool:
         if self.inherited:
             self.loss = "forked"
-        elif now() >= self._validity.deadline:  # the reader may not have run since
-            self._lose("expired")
+        elif not self.loss and not self._work_ended and now() >= self._validity.deadline and not self._renewed():
+            self._time_out()
         return not self.loss and not self._work_ended
 
     async def release(self, on_success: str) -> None:
         """Releases the lock, and raises LockLost if it was lost at any time."""
         reusable = False
         try:
+            may_be_unfinished = bool(self.loss) and self.observed
             held = self.held()
-            self._work_ended = True
+            self._end_work()
             if not held:
-                raise lock_lost(self.key, self.loss)
+                if not on_success or not self._timed_out or may_be_unfinished or self.inherited:
+                    raise lock_lost(self.key, self.loss)
+                await self._record(on_success)  # the sidecar accepts it only if it has kept the lock throughout
+                return
 
             confirmed = await (self._record(on_success) if on_success else self._delete())
             stream_ended = self._reader is not None and await self._reader.join(STREAM_END_TIMEOUT)
@@ -91,7 +112,7 @@ class Grant:
 
     def disconnect(self) -> None:
         """Closes the connection, which releases the lock if it is still held."""
-        self._work_ended = True
+        self._end_work()
         if self._finished or self.inherited:  # a child's socket is closed, and it has no reader
             return
 
@@ -102,6 +123,29 @@ class Grant:
             sock.close()
         else:
             self._reader.then(sock.close)
+
+    def _end_work(self) -> None:
+        self._work_ended = True
+        if self.signals_end and not self.inherited:
+            self._on_loss()  # before the release, which lets the next leader start
+            self.signals_end = False
+
+    def _renewed(self) -> bool:
+        """Reports whether unread events extend the validity. Busy work can keep the reader from running."""
+        if self._runtime.blocking:
+            give_up_at = now() + CATCH_UP_TIMEOUT
+            while not self.loss and self._validity.deadline <= now() < give_up_at:
+                time.sleep(CATCH_UP_PAUSE)
+            return now() < self._validity.deadline
+
+        try:
+            name, data = self._stream.peek_last_event()
+        except NetworkError:
+            return False
+        if has_validity(name, data) and now() < self._validity.deadline_of(data):
+            return True
+        self._handle(name, data)  # it may name the cause
+        return False
 
     async def _delete(self) -> bool:
         """Sends the release, and reports whether it was confirmed."""
@@ -123,6 +167,8 @@ class Grant:
             except Error as error:
                 if not (repeated and error.status == 404):  # an earlier attempt may have succeeded
                     self._raise_if_lost(error)
+                if self.loss and not error.status and not out_of_descriptors(error.__cause__):
+                    raise lock_lost(self.key, self.loss) from error  # the sidecar is still silent
                 if not is_temporary(error) or now() >= give_up_at:
                     raise self._not_recorded(error) from error
             repeated = True
@@ -131,7 +177,7 @@ class Grant:
     def _raise_if_lost(self, response: Error) -> None:
         if response.status not in (404, 409, 410):
             return
-        error = lock_lost(self.key, response.cause if isinstance(response, LockLost) else "revoked")
+        error = lock_lost(self.key, response.cause if isinstance(response, LockLost) else self.loss or "revoked")
         error.status = response.status
         error.detail = response.detail
         raise error from None
@@ -146,7 +192,7 @@ class Grant:
     async def _read(self) -> None:
         try:
             await self._read_events()
-        except OSError:
+        except NetworkError:
             self._stream_loss = self._stream_loss or "disconnected"
         finally:
             self._lose("disconnected")  # also if the application has canceled this task
@@ -155,21 +201,33 @@ class Grant:
         while True:
             try:
                 name, data = await self._stream.read_event(self._validity.deadline)
-            except TimeoutError:
-                self._lose("expired")
+            except Timeout:
+                self._time_out()
                 await self._stream.discard()  # the sidecar disconnects a client that does not read
                 return
 
+            self._handle(name, data)
             if name == "lost":
-                self._stream_loss = str(data.get("cause") or "expired")
-                self._lose(self._stream_loss)
                 return
             if name == "released":
-                self._lose("revoked")
                 await self._stream.read_body(now() + STREAM_END_TIMEOUT)
                 return
-            if "valid_for_ms" in data and "valid_until_boottime_ms" in data:
+            if has_validity(name, data):
                 self._validity.observe(data, now())
+
+    def _handle(self, name: str, data: dict[str, Any]) -> None:
+        if has_validity(name, data):
+            self._expiry_cause.observe(name, data)
+        elif name == "lost":
+            self._stream_loss = str(data.get("cause") or "expired")
+            self._lose(self._stream_loss)
+        elif name == "released":
+            self._lose("revoked")
+
+    def _time_out(self) -> None:
+        if not self.loss:
+            self._timed_out = True
+        self._lose(self._expiry_cause.name())
 
     def _lose(self, cause: str) -> None:
         if not self.loss and not self._work_ended:

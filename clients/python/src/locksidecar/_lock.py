@@ -1,165 +1,93 @@
-"""The locks that the work receives, and the context manager that provides them."""
+"""The locks that the work receives."""
 
 import asyncio
 import threading
-from types import TracebackType
-from typing import Protocol
+from typing import Generic, Self, TypeVar
 
-from ._acquire import acquire
-from ._errors import LockLost
 from ._grant import Grant
-from ._request import Request
-from ._runtime import ASYNCIO, THREADS, run
-from ._transport import Transport
+
+E = TypeVar("E", threading.Event, asyncio.Event)
 
 
-class BaseLock:
-    def __init__(self, grant: Grant) -> None:
-        self._grant = grant
+class BaseLock(Generic[E]):
+    def __init__(self, key: str, fencing_token: int, lost: E) -> None:
+        self._key = key
+        self._fencing_token = fencing_token
+        self._lost: E = lost
+        self._grant: Grant | None = None
 
     @property
     def key(self) -> str:
         """The locked key. For a run with an ID, it is KEY@ID."""
-        return self._grant.key
+        return self._key
 
     @property
     def fencing_token(self) -> int:
         """A number that increases with each grant of the key."""
-        return self._grant.fencing_token
+        return self._fencing_token
+
+    @property
+    def lost(self) -> E:
+        """An event that is set when the lock is lost, or when lead ends. The work must then stop."""
+        if self._grant is None:
+            return self._lost
+
+        self._grant.observed = True
+        if not self._grant.held() and self._grant.inherited:
+            # The old event may have been locked during the fork, or belong to the parent's event loop.
+            self._lost = type(self._lost)()
+            self._lost.set()
+        return self._lost
 
     def held(self) -> bool:
         """Reports whether the work may still rely on the lock. It sends no request."""
-        return self._grant.held()
+        if self._grant is None:
+            return not self._lost.is_set()
+
+        held = self._grant.held()
+        if not held:
+            self._grant.observed = True
+        return held
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.key!r} fencing_token={self.fencing_token}>"
 
 
-class Lock(BaseLock):
+class Lock(BaseLock[threading.Event]):
     """A lock that a thread holds."""
 
-    def __init__(self, grant: Grant) -> None:
-        super().__init__(grant)
-        self._lost = threading.Event()
-        grant.watch(self._lost.set)
+    def __init__(self, key: str, fencing_token: int) -> None:
+        """Creates a lock for a unit test. It locks nothing, and is held until lost is set."""
+        super().__init__(key, fencing_token, threading.Event())
 
-    @property
-    def lost(self) -> threading.Event:
-        """An event that is set when the lock is lost. The work must then stop."""
-        if not self.held() and self._grant.inherited:
-            self._lost = threading.Event()  # the old one may have been locked during the fork
-            self._lost.set()
-        return self._lost
+    @classmethod
+    def _of(cls, grant: Grant) -> Self:
+        lock = cls(grant.key, grant.fencing_token)
+        lock._grant = grant
+        grant.watch(lock._lost.set)
+        return lock
 
 
-class AsyncLock(BaseLock):
+class AsyncLock(BaseLock[asyncio.Event]):
     """A lock that an asyncio task holds."""
 
-    def __init__(self, grant: Grant) -> None:
-        super().__init__(grant)
-        self._lost = asyncio.Event()
-        self._loop = asyncio.get_running_loop()
-        self._thread = threading.get_ident()
-        grant.watch(self._signal_loss)
+    def __init__(self, key: str, fencing_token: int) -> None:
+        """Creates a lock for a unit test. It locks nothing, and is held until lost is set."""
+        super().__init__(key, fencing_token, asyncio.Event())
 
-    @property
-    def lost(self) -> asyncio.Event:
-        """An event that is set when the lock is lost. The work must then stop."""
-        if not self.held() and self._grant.inherited:
-            self._lost = asyncio.Event()  # the old one belongs to the parent's event loop
-            self._lost.set()
-        return self._lost
+    @classmethod
+    def _of(cls, grant: Grant) -> Self:
+        lock = cls(grant.key, grant.fencing_token)
+        lock._grant = grant
+        lost = lock._lost
+        loop = asyncio.get_running_loop()
+        thread = threading.get_ident()
 
-    def _signal_loss(self) -> None:
-        if threading.get_ident() == self._thread:
-            self._lost.set()
-        else:  # work in another thread has called held
-            self._loop.call_soon_threadsafe(self._lost.set)
+        def signal_loss() -> None:
+            if threading.get_ident() == thread:
+                lost.set()
+            else:  # work in another thread has called held
+                loop.call_soon_threadsafe(lost.set)
 
-
-class LockContext(Protocol):
-    """The context manager of one with or async with statement."""
-
-    def __enter__(self) -> Lock: ...
-
-    def __exit__(self, kind: type | None, error: BaseException | None, traceback: TracebackType | None) -> None: ...
-
-    async def __aenter__(self) -> AsyncLock: ...
-
-    async def __aexit__(
-        self, kind: type | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None: ...
-
-
-class Block:
-    """Implements LockContext."""
-
-    def __init__(self, transport: Transport, request: Request) -> None:
-        self._transport = transport
-        self._request = request
-        self._unused = threading.Lock()
-        self._grant: Grant | None = None
-
-    @property
-    def entered(self) -> bool:
-        return self._grant is not None
-
-    @property
-    def lost(self) -> bool:
-        return self._grant is not None and bool(self._grant.loss)
-
-    def __enter__(self) -> Lock:
-        self._use()
-        try:
-            self._grant = run(acquire(self._transport, THREADS, self._request))
-            return Lock(self._grant)
-        except BaseException:
-            self._abandon()
-            raise
-
-    def __exit__(self, kind: type | None, error: BaseException | None, traceback: TracebackType | None) -> None:
-        try:
-            run(self._release(error))
-        except KeyboardInterrupt:
-            self._abandon()
-            raise
-
-    async def __aenter__(self) -> AsyncLock:
-        self._use()
-        try:
-            self._grant = await acquire(self._transport, ASYNCIO, self._request)
-            return AsyncLock(self._grant)
-        except BaseException:
-            self._abandon()
-            raise
-
-    async def __aexit__(self, kind: type | None, error: BaseException | None, traceback: TracebackType | None) -> None:
-        if error is not None or not self._request.on_success:
-            await self._release(error)  # a cancellation closes the connection, which releases the lock
-            return
-
-        # Without its record, the work would run again. Only a second cancellation stops the recording.
-        recording = asyncio.create_task(self._release(None))
-        try:
-            await asyncio.shield(recording)
-        except asyncio.CancelledError:
-            await asyncio.gather(recording, return_exceptions=True)
-            raise
-
-    def _use(self) -> None:
-        """Prevents two threads or tasks from sharing this object, and releasing each other's grants."""
-        if not self._unused.acquire(blocking=False):
-            raise RuntimeError("the result of Client.lock can be used only once; call lock in each with statement")
-
-    def _abandon(self) -> None:
-        if self._grant is not None:
-            self._grant.disconnect()
-
-    async def _release(self, work_error: BaseException | None) -> None:
-        assert self._grant is not None
-        try:
-            await self._grant.release(self._request.on_success if work_error is None else "")
-        except LockLost as loss:
-            if work_error is None:
-                raise
-            work_error.add_note(str(loss))
+        grant.watch(signal_loss)
+        return lock

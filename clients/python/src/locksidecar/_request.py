@@ -10,6 +10,13 @@ Duration = float | timedelta
 
 MIN_KEEP = timedelta(seconds=1)
 MAX_KEEP = timedelta(days=366)
+MAX_SHARED_HOLDERS = 1024
+
+
+def text(name: str, value: str) -> str:
+    if not isinstance(value, str):
+        raise InvalidRequest(f"{name} must be a string, not {type(value).__name__}")
+    return value
 
 
 def seconds(name: str, duration: Duration) -> float:
@@ -41,7 +48,10 @@ class Request:
         limit: int | None = None,
         shared: bool = False,
     ) -> None:
-        self.key = key
+        self.key = text("key", key)
+        """The key of the grant. For a run with an ID, it is KEY@ID."""
+
+        self.limit = MAX_SHARED_HOLDERS if shared else limit if isinstance(limit, int) else 1
         self.wait = math.inf if wait is None else max(seconds("wait", wait), 0)
         self.on_success = ""
         """The parameters to add to the release if the work succeeds."""
@@ -52,7 +62,7 @@ class Request:
         if max_hold is not None:
             self._add("max_hold", format_duration("max_hold", max_hold))
         if note:
-            self._add("note", note)
+            self._add("note", text("note", note))
         if limit is not None:
             self._add("limit", str(limit))
         if shared:
@@ -60,9 +70,8 @@ class Request:
 
     def once(self, run_id: str, keep: Duration | None) -> "Request":
         """Makes this the request for a run whose success is recorded."""
-        if not isinstance(run_id, str):
-            raise InvalidRequest(f"id must be a string, not {type(run_id).__name__}")
-        self._add("id", run_id)
+        self._add("id", text("id", run_id))
+        self.key += "@" + run_id.replace("%", "%25").replace("@", "%40")
         self.on_success = "&done=true"
         if keep is None:
             return self

@@ -1,21 +1,30 @@
 """Reads an HTTP/1.1 response from a socket: a JSON document or an event stream.
 
 http.client would not work with asyncio. All failures, including malformed responses,
-are raised as OSError.
+are raised as NetworkError.
 """
 
 import json
 import math
+import re
 import socket
 from typing import Any
 
-from ._runtime import Runtime
+from . import _process
+from ._network import NetworkError
+from ._runtime import Runtime, receive_pending
 
 MAX_SIZE = 8 << 20  # bounds memory use if the server is not a sidecar
+MAX_PEEK = 1 << 20  # the events of several hours
+EVENT = re.compile(rb"^event: (\w+)\ndata: (.*)\n\n", re.MULTILINE)
 
 
-def malformed() -> OSError:
-    return OSError("the response is malformed")
+class Closed(NetworkError, ConnectionError):
+    """The server has ended the connection or the stream."""
+
+
+def malformed() -> NetworkError:
+    return NetworkError("the response is malformed")
 
 
 def parse_object(text: bytes) -> dict[str, Any]:
@@ -41,6 +50,7 @@ def parse_size(text: bytes, base: int) -> int:
 class Response:
     def __init__(self, runtime: Runtime, sock: socket.socket) -> None:
         self.sock = sock
+        self.process = _process.current()
         self.status = 0
         self.started = False
         """Whether any byte has arrived."""
@@ -80,7 +90,7 @@ class Response:
         """Returns the name and data of the next event. Both are empty for a comment."""
         while b"\n\n" not in self._events:
             if self._ended:
-                raise ConnectionError("the event stream has ended")
+                raise Closed("the event stream has ended")
             if len(self._events) > MAX_SIZE:
                 raise malformed()
             self._events += await self._read_part(deadline)
@@ -96,9 +106,17 @@ class Response:
                 data = parse_object(value)
         return name, data
 
+    def peek_last_event(self) -> tuple[str, dict[str, Any]]:
+        """Returns the newest event that has arrived, and leaves it unread. The socket must not block."""
+        events = EVENT.findall(receive_pending(self.sock, MAX_PEEK, socket.MSG_PEEK))
+        if not events:
+            return "", {}
+        name, data = events[-1]
+        return name.decode(), parse_object(data)
+
     async def discard(self) -> None:
         """Reads until the connection ends."""
-        while await self._runtime.receive(self.sock, math.inf):
+        while await self._read_socket(math.inf):
             pass
 
     async def _read_part(self, deadline: float) -> bytes:
@@ -116,7 +134,7 @@ class Response:
 
         # The body ends with the connection.
         self._headers[b"connection"] = b"close"
-        part = self._buffer or await self._runtime.receive(self.sock, deadline)
+        part = self._buffer or await self._read_socket(deadline)
         self._buffer = b""
         self._ended = not part
         return part
@@ -137,8 +155,15 @@ class Response:
     async def _receive(self, deadline: float) -> None:
         if len(self._buffer) > MAX_SIZE:
             raise malformed()
-        data = await self._runtime.receive(self.sock, deadline)
+        data = await self._read_socket(deadline)
         if not data:
-            raise ConnectionError("the connection was closed")
+            raise Closed("the connection was closed")
         self.started = True
         self._buffer += data
+
+    async def _read_socket(self, deadline: float) -> bytes:
+        if _process.current() is self.process:
+            data = await self._runtime.receive(self.sock, deadline)
+            if _process.current() is self.process:  # a greenlet that waits during a fork continues in the child
+                return data
+        raise Closed("the connection belongs to the parent process")

@@ -2,18 +2,19 @@
 
 The protocol is written once, as coroutines that wait only through a Runtime. With
 THREADS, every operation blocks, so the coroutines never suspend and run() needs no
-event loop. Deadlines are readings of now(), or infinity.
+event loop. Deadlines are readings of now(), or infinity. Failures are NetworkErrors.
 """
 
 import asyncio
 import math
 import socket
 import time
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any, Protocol, TypeVar, cast
 
 from . import _threads
 from ._clock import now
+from ._network import Timeout, network_error, raise_if_from_application
 
 T = TypeVar("T")
 
@@ -31,8 +32,14 @@ class Background(Protocol):
     def then(self, action: Callable[[], None]) -> None:
         """Calls action when the coroutine, which must be about to finish, has finished."""
 
+    def cancel(self) -> None:
+        """Cancels a task. A thread runs to its end."""
+
 
 class Runtime(Protocol):
+    blocking: bool
+    """Whether operations block the thread. The background then runs while its starter is busy."""
+
     async def resolve(self, host: str, port: int) -> Sequence[tuple[Any, ...]]: ...
 
     async def connect(self, sock: socket.socket, address: Any, deadline: float) -> None: ...
@@ -61,6 +68,17 @@ def timeout_until(deadline: float) -> float | None:
     return min(max(deadline - now(), MIN_TIMEOUT), MAX_TIMEOUT)
 
 
+def receive_pending(sock: socket.socket, size: int = RECEIVE_SIZE, flags: int = 0) -> bytes:
+    """Receives without waiting. After a blocked event loop, a timeout can precede data that arrived in time."""
+    try:
+        sock.setblocking(False)
+        return sock.recv(size, flags)
+    except BlockingIOError:
+        raise Timeout() from None
+    except OSError as error:
+        raise network_error(error)
+
+
 class BackgroundThread:
     def __init__(self, coroutine: Coroutine[Any, Any, None]) -> None:
         self._job = _threads.Job(lambda: run(coroutine))
@@ -72,28 +90,44 @@ class BackgroundThread:
         self._job.wait()
         action()
 
+    def cancel(self) -> None:
+        if not _threads.may_linger():
+            self._job.wait()
+
 
 class Threads:
+    blocking = True
+
     async def resolve(self, host: str, port: int) -> Sequence[tuple[Any, ...]]:
-        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        try:
+            return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        except OSError as error:
+            raise network_error(error)
 
     async def connect(self, sock: socket.socket, address: Any, deadline: float) -> None:
-        sock.settimeout(timeout_until(deadline))
-        sock.connect(address)
+        self._call(sock, deadline, sock.connect, address)
 
     async def send(self, sock: socket.socket, data: bytes, deadline: float) -> None:
-        sock.settimeout(timeout_until(deadline))
-        sock.sendall(data)
+        self._call(sock, deadline, sock.sendall, data)
 
     async def receive(self, sock: socket.socket, deadline: float) -> bytes:
-        sock.settimeout(timeout_until(deadline))
-        return sock.recv(RECEIVE_SIZE)
+        try:
+            return self._call(sock, deadline, sock.recv, RECEIVE_SIZE)
+        except Timeout:
+            return receive_pending(sock)  # gevent has an event loop too
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
 
     def start(self, coroutine: Coroutine[Any, Any, None]) -> Background:
         return BackgroundThread(coroutine)
+
+    def _call(self, sock: socket.socket, deadline: float, method: Callable[[Any], T], argument: object) -> T:
+        try:
+            sock.settimeout(timeout_until(deadline))
+            return method(argument)
+        except OSError as error:
+            raise network_error(error)
 
 
 class BackgroundTask:
@@ -111,33 +145,60 @@ class BackgroundTask:
         else:
             self._task.add_done_callback(lambda _: action())
 
+    def cancel(self) -> None:
+        self._task.cancel()
+
 
 class Asyncio:
+    blocking = False
+
     async def resolve(self, host: str, port: int) -> Sequence[tuple[Any, ...]]:
         try:  # an IP address needs no place in the executor, which the application may have filled
             return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-        except socket.gaierror:
+        except OSError as error:
+            raise_if_from_application(error)
+        try:
             return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        except OSError as error:
+            raise network_error(error)
 
     async def connect(self, sock: socket.socket, address: Any, deadline: float) -> None:
-        sock.setblocking(False)
-        async with asyncio.timeout(timeout_until(deadline)):
-            await asyncio.get_running_loop().sock_connect(sock, address)
+        await self._call(sock, deadline, asyncio.get_running_loop().sock_connect, address)
 
     async def send(self, sock: socket.socket, data: bytes, deadline: float) -> None:
-        sock.setblocking(False)  # a thread may have used the socket before
-        async with asyncio.timeout(timeout_until(deadline)):
-            await asyncio.get_running_loop().sock_sendall(sock, data)
+        await self._call(sock, deadline, asyncio.get_running_loop().sock_sendall, data)
 
     async def receive(self, sock: socket.socket, deadline: float) -> bytes:
-        async with asyncio.timeout(timeout_until(deadline)):
-            return await asyncio.get_running_loop().sock_recv(sock, RECEIVE_SIZE)
+        try:
+            return await self._call(sock, deadline, asyncio.get_running_loop().sock_recv, RECEIVE_SIZE)
+        except Timeout:
+            return receive_pending(sock)
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
     def start(self, coroutine: Coroutine[Any, Any, None]) -> Background:
         return BackgroundTask(coroutine)
+
+    async def _call(
+        self, sock: socket.socket, deadline: float, method: Callable[[socket.socket, Any], Awaitable[T]], argument: Any
+    ) -> T:
+        seconds = timeout_until(deadline)
+        timeout = asyncio.timeout(None)
+        timer = None
+        try:
+            sock.setblocking(False)  # a thread may have used the socket before
+            async with timeout:
+                if seconds is not None:
+                    # This cancels one iteration of the loop later than asyncio.timeout(seconds), which
+                    # would discard the data that the loop has received in the same iteration.
+                    timer = asyncio.get_running_loop().call_later(seconds, timeout.reschedule, 0)
+                return await method(sock, argument)
+        except OSError as error:
+            raise Timeout() if timeout.expired() else network_error(error)
+        finally:
+            if timer is not None:
+                timer.cancel()
 
 
 THREADS: Runtime = Threads()

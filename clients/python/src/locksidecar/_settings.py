@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote, urlsplit
 
 from ._errors import InvalidRequest, Unavailable
+from ._network import out_of_descriptors, raise_if_from_application
 
 DEFAULT_URL = "http://127.0.0.1:5625"
 VALID_TOKEN = re.compile(r"[ -~]+")
@@ -47,6 +48,7 @@ class Token:
             raise InvalidRequest("the API token must be one line of printable ASCII")
         self._token = token
         self._path = os.environ.get("LOCKSIDECAR_API_TOKEN_FILE")
+        self._last_read: str | None = None
 
     def get(self) -> str | None:
         """Returns the token, if there is one. Its file is read each time, because it can be rotated."""
@@ -57,10 +59,14 @@ class Token:
             with open(self._path, "rb") as file:
                 content = file.read(MAX_TOKEN_FILE_SIZE)
         except OSError as error:
+            raise_if_from_application(error)
+            if out_of_descriptors(error) and self._last_read:
+                return self._last_read  # a release must not need a descriptor
             raise Unavailable(f"cannot read LOCKSIDECAR_API_TOKEN_FILE: {error.strerror}") from None
 
         encoding = "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
         token = re.sub(r"[\r\n]\s*\Z", "", content.decode(encoding, errors="replace"))
         if not VALID_TOKEN.fullmatch(token):
             raise Unavailable("LOCKSIDECAR_API_TOKEN_FILE must contain one line of printable ASCII")
+        self._last_read = token
         return token

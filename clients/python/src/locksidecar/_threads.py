@@ -3,14 +3,27 @@
 A ThreadPoolExecutor would limit the number of locks, and delay the interpreter's exit.
 """
 
-import os
 import queue
+import sys
 import threading
 from collections.abc import Callable
+from typing import TypeAlias
+
+from . import _process
 
 MAX_IDLE_TIME = 1.0
 
-_idle: list["queue.SimpleQueue[Job]"] = []  # the inbox of each thread that has no job
+Inbox: TypeAlias = "queue.SimpleQueue[Job]"
+
+
+def may_linger() -> bool:
+    """Reports whether a thread may outlive the call that has started it.
+
+    Without --enable-threads, uWSGI's master keeps the GIL after it has loaded the
+    application. If a thread then requests the GIL, each later worker hangs at its start.
+    """
+    worker_id = getattr(sys.modules.get("uwsgi"), "worker_id", None)
+    return worker_id is None or worker_id() != 0
 
 
 class Job:
@@ -21,49 +34,55 @@ class Job:
         self._finished = False
         self._running = threading.Lock()  # cheaper than an Event
         self._running.acquire()
+        self._own_thread: threading.Thread | None = None
 
+        if not may_linger():
+            self._own_thread = threading.Thread(target=function, name="locksidecar", daemon=True)
+            self._own_thread.start()
+            return
+
+        idle = _process.current().idle_threads
         try:
-            inbox = _idle.pop()
+            inbox = idle.pop()
         except IndexError:
             inbox = queue.SimpleQueue()
             inbox.put(self)
-            threading.Thread(target=_serve, args=(inbox,), name="locksidecar", daemon=True).start()
+            threading.Thread(target=_serve, args=(inbox, idle), name="locksidecar", daemon=True).start()
         else:
             inbox.put(self)
 
     def wait(self, timeout: float = -1) -> bool:
         """Waits for the function, and reports whether it has ended. Only one thread may wait."""
+        if self._own_thread is not None:
+            self._own_thread.join(None if timeout < 0 else timeout)
+            return not self._own_thread.is_alive()
         return self._finished or self._running.acquire(timeout=timeout)
 
-    def run(self, inbox: "queue.SimpleQueue[Job]") -> None:
+    def run(self, inbox: Inbox, idle: list[Inbox]) -> None:
         try:
             self._function()
-            _idle.append(inbox)  # before wait returns, so that its caller's next job finds this thread
+            idle.append(inbox)  # before wait returns, so that its caller's next job finds this thread
         finally:
             self._finished = True
             self._running.release()
 
 
-def _serve(inbox: "queue.SimpleQueue[Job]") -> None:
+def _serve(inbox: Inbox, idle: list[Inbox]) -> None:
     while True:
         try:
             job = inbox.get(timeout=MAX_IDLE_TIME)
         except queue.Empty:
-            if _retire(inbox):
+            if _retire(inbox, idle):
                 return
         else:
-            job.run(inbox)
+            job.run(inbox, idle)
             del job  # it would keep its client's connections open
 
 
-def _retire(inbox: "queue.SimpleQueue[Job]") -> bool:
+def _retire(inbox: Inbox, idle: list[Inbox]) -> bool:
     """Takes a thread out of service, unless a job is on its way to it."""
     try:
-        _idle.remove(inbox)
+        idle.remove(inbox)
     except ValueError:
         return False
     return True
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_idle.clear)  # a child has none of these threads

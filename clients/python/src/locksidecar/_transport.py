@@ -1,24 +1,36 @@
-"""Sends requests to the sidecar, over a pool of connections without a size limit."""
+"""Sends requests to the sidecar, over a pool of connections without a size limit.
+
+Each lock needs a descriptor for its stream, and briefly another for its release. Streams
+could use up all descriptors, so none is opened without a spare socket for short requests.
+The spare is never closed to make room, because another thread could take its descriptor.
+"""
 
 import socket
 import weakref
 from collections import deque
+from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote
 
 from . import _sockets
 from ._clock import now
 from ._errors import Error, Unavailable, from_response
-from ._response import Response, parse_object
+from ._network import NetworkError, Timeout, network_error, out_of_descriptors
+from ._response import Closed, Response, parse_object
 from ._runtime import Runtime
 from ._settings import Address, Token
 
 CONNECT_TIMEOUT = 2.0
 MAX_IDLE = 64
 MAX_IDLE_TIME = 60.0
+FIRST_SILENCE = 2.0
+NEXT_SILENCE = 5.0
 
 JSON = "application/json"
 EVENTS = "text/event-stream"
+
+Idle = tuple[socket.socket, float]  # a connection, and the time of its last use
+Spare = tuple[socket.socket, Any]  # a socket, and the address to connect it to; None if it is connected
 
 
 def escape(text: str) -> str:
@@ -26,28 +38,44 @@ def escape(text: str) -> str:
     return quote(text, safe="", errors="surrogatepass")
 
 
-def close_all(idle: deque[tuple[socket.socket, float]]) -> None:
-    for sock, _ in list(idle):
-        _sockets.close(sock)
+def disable_nagle(sock: socket.socket) -> None:
+    try:
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    except OSError as error:
+        raise network_error(error)
+
+
+def close_all(*pools: deque[Any]) -> None:
+    for pool in pools:
+        for sock, _ in list(pool):
+            _sockets.close(sock)
 
 
 class Transport:
-    """Can be shared by threads and event loops. Its methods raise only subclasses of Error."""
+    """Can be shared by threads, event loops and forked processes. Its own failures are subclasses of Error."""
 
     def __init__(self, address: Address, token: Token) -> None:
+        self.url = address.url
         self._address = address
         self._token = token
-        self._idle: deque[tuple[socket.socket, float]] = deque()  # each with the time of its last use
-        weakref.finalize(self, close_all, self._idle)
+        self._idle: deque[Idle] = deque()
+        self._spares: deque[Spare] = deque()  # more than one only if threads have added them at the same time
+        self._endpoint: tuple[int, Any] = (socket.AF_INET, None)  # the family and address that last worked
+        weakref.finalize(self, close_all, self._idle, self._spares)
 
     async def call(self, runtime: Runtime, method: str, target: str, deadline: float) -> dict[str, Any]:
         """Sends a request, and returns the body of a successful response."""
-        response = await self._send(runtime, method, target, JSON, deadline)
+        response = await self._send(runtime, method, target, JSON, deadline, None)
         return await self._read_result(response, deadline)
 
-    async def stream(self, runtime: Runtime, method: str, target: str, deadline: float) -> Response:
-        """Opens an event stream. The caller must pass it to finish."""
-        response = await self._send(runtime, method, target, EVENTS, deadline)
+    async def stream(
+        self, runtime: Runtime, method: str, target: str, deadline: float, on_silence: Callable[[], None] | None = None
+    ) -> Response:
+        """Opens an event stream. The caller must pass it to finish.
+
+        on_silence is called every few seconds until the response begins.
+        """
+        response = await self._send(runtime, method, target, EVENTS, deadline, on_silence)
         if response.status not in (200, 201):
             await self._read_result(response, deadline)
             raise from_response(response.status, {})
@@ -60,15 +88,15 @@ class Transport:
         else:
             _sockets.close(response.sock)
 
-    def unreachable(self, cause: OSError) -> Error:
-        error = Unavailable(f"no response from the sidecar at {self._address.url}: {str(cause) or 'timed out'}")
-        error.__cause__ = cause
+    def unreachable(self, cause: NetworkError) -> Error:
+        error = Unavailable(f"no response from the sidecar at {self.url}: {cause}")
+        error.__cause__ = cause.__cause__ or cause
         return error
 
     async def _read_result(self, response: Response, deadline: float) -> dict[str, Any]:
         try:
             body = await response.read_body(deadline)
-        except OSError as error:
+        except NetworkError as error:
             raise self.unreachable(error)
         finally:
             self.finish(response)
@@ -77,33 +105,60 @@ class Transport:
             return {}
         try:
             result = parse_object(body)
-        except OSError:
+        except NetworkError:
             raise from_response(response.status, {}) from None
         if response.status != 200:
             raise from_response(response.status, result)
         return result
 
-    async def _send(self, runtime: Runtime, method: str, target: str, accept: str, deadline: float) -> Response:
+    async def _send(
+        self,
+        runtime: Runtime,
+        method: str,
+        target: str,
+        accept: str,
+        deadline: float,
+        on_silence: Callable[[], None] | None,
+    ) -> Response:
         """Sends a request, and returns when the head of the response has arrived."""
         request = self._format(method, target, accept)
-        sock = self._take_idle()
+        idle = self._take_idle()
         try:
-            if sock is not None:
+            while True:
+                sock = idle or await self._connect(runtime, may_use_spare=accept == JSON)
+                if accept == EVENTS:
+                    self._keep_spare(sock)
+
                 response = Response(runtime, sock)
                 try:
-                    return await self._exchange(runtime, response, request, deadline)
-                except ConnectionError:  # the sidecar may have closed the idle connection
-                    if response.started:
+                    return await self._exchange(runtime, response, request, deadline, on_silence)
+                except NetworkError as error:  # the sidecar may have closed the idle connection
+                    closed = isinstance(error, Closed) or isinstance(error.__cause__, ConnectionError)
+                    if idle is None or not closed or response.started:
                         raise
-
-            response = Response(runtime, await self._connect(runtime))
-            return await self._exchange(runtime, response, request, deadline)
-        except OSError as error:
+                idle = None
+        except NetworkError as error:
             raise self.unreachable(error)
 
-    async def _exchange(self, runtime: Runtime, response: Response, request: bytes, deadline: float) -> Response:
+    async def _exchange(
+        self,
+        runtime: Runtime,
+        response: Response,
+        request: bytes,
+        deadline: float,
+        on_silence: Callable[[], None] | None,
+    ) -> Response:
         try:
             await runtime.send(response.sock, request, deadline)
+            silence = FIRST_SILENCE
+            while on_silence is not None and now() + silence < deadline:
+                try:
+                    await response.read_head(now() + silence)
+                    return response
+                except Timeout:
+                    on_silence()
+                silence = NEXT_SILENCE
+
             await response.read_head(deadline)
             return response
         except BaseException:
@@ -129,30 +184,66 @@ class Transport:
             except IndexError:
                 return None
 
-            closed_by_fork = sock.fileno() < 0
-            if not closed_by_fork and now() - used_at < MAX_IDLE_TIME:
+            if _sockets.is_open(sock) and now() - used_at < MAX_IDLE_TIME:
                 return sock
             _sockets.close(sock)
 
-    async def _connect(self, runtime: Runtime) -> socket.socket:
+    def _take_spare(self) -> Spare | None:
+        while True:
+            try:
+                spare = self._spares.pop()
+            except IndexError:
+                return None
+            if _sockets.is_open(spare[0]):
+                return spare
+
+    def _keep_spare(self, stream: socket.socket) -> None:
+        """Ensures that there is a spare. Without another descriptor, the stream becomes the spare and fails."""
+        for sock, _ in self._spares.copy():
+            if _sockets.is_open(sock):
+                return
+
+        family, address = self._endpoint
+        try:
+            self._spares.append((_sockets.create(family), address))
+        except NetworkError:
+            idle = self._take_idle()
+            self._spares.append((idle or stream, None))
+            if idle is None:
+                raise
+
+    async def _connect(self, runtime: Runtime, may_use_spare: bool) -> socket.socket:
+        try:
+            return await self._connect_new(runtime)
+        except NetworkError as error:
+            # Resolving a name needs a descriptor too, and then fails in other ways.
+            exhausted = out_of_descriptors(error) or isinstance(error.__cause__, socket.gaierror)
+            spare = self._take_spare() if exhausted and may_use_spare else None
+            if spare is None:
+                raise
+
+        sock, address = spare
+        return sock if address is None else await self._connect_to(runtime, sock, address)
+
+    async def _connect_new(self, runtime: Runtime) -> socket.socket:
         if self._address.path:
-            return await self._connect_to(runtime, socket.AF_UNIX, self._address.path)
+            return await self._connect_to(runtime, _sockets.create(socket.AF_UNIX), self._address.path)
 
         # localhost may resolve to an address on which the sidecar does not listen.
         *others, last = await runtime.resolve(self._address.host, self._address.port)
         for family, *_, address in others:
             try:
-                return await self._connect_to(runtime, family, address)
-            except OSError:
+                return await self._connect_to(runtime, _sockets.create(family), address)
+            except NetworkError:
                 continue
-        return await self._connect_to(runtime, last[0], last[-1])
+        return await self._connect_to(runtime, _sockets.create(last[0]), last[-1])
 
-    async def _connect_to(self, runtime: Runtime, family: int, address: Any) -> socket.socket:
-        sock = _sockets.create(family)
+    async def _connect_to(self, runtime: Runtime, sock: socket.socket, address: Any) -> socket.socket:
         try:
-            await runtime.connect(sock, address, now() + CONNECT_TIMEOUT)
             if not self._address.path:
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                disable_nagle(sock)
+            await runtime.connect(sock, address, now() + CONNECT_TIMEOUT)
+            self._endpoint = (sock.family, address)
             return sock
         except BaseException:
             sock.close()

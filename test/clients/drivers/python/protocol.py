@@ -50,6 +50,11 @@ def write_holders(task: str, state: locksidecar.Holders) -> None:
     write(task, "holders", notes=notes, tokens=tokens)
 
 
+def write_lost(task: str, lock: locksidecar.Lock | locksidecar.AsyncLock) -> None:
+    assert lock._grant is not None
+    write(task, "lost", cause=lock._grant.loss)  # an application gets the cause with LockLost, after the block
+
+
 def write_error(task: str, error: BaseException) -> None:
     kinds: dict[type, str] = {
         locksidecar.LockHeld: "held",

@@ -53,6 +53,8 @@ class Task:
 
     async def block(self, lock: locksidecar.AsyncLock) -> None:
         forwarding = asyncio.create_task(self.forward_loss(lock))
+        if "background" in self.fields:
+            self.background = asyncio.create_task(self.work_in_background(lock))
         protocol.write(self.name, "entered", token=lock.fencing_token)
         try:
             await self.obey(lock)
@@ -65,8 +67,13 @@ class Task:
             forwarding.cancel()
 
     async def forward_loss(self, lock: locksidecar.AsyncLock) -> None:
+        if "unwatched" not in self.fields:
+            await lock.lost.wait()
+            self.messages.put_nowait("lost")
+
+    async def work_in_background(self, lock: locksidecar.AsyncLock) -> None:
         await lock.lost.wait()
-        self.messages.put_nowait("lost")
+        protocol.write(self.name, "stopped")
 
     async def obey(self, lock: locksidecar.AsyncLock) -> None:
         while (message := await self.messages.get()) != "leave":
@@ -75,7 +82,7 @@ class Task:
             if message == "check":
                 protocol.write(self.name, "checked", held=protocol.boolean(lock.held()))
             if message == "lost":
-                protocol.write(self.name, "lost")
+                protocol.write_lost(self.name, lock)
                 if self.command == "lead":
                     return
 

@@ -53,7 +53,10 @@ class Task:
 
     def block(self, lock: locksidecar.Lock) -> None:
         try:
-            threading.Thread(target=self.forward_loss, args=(lock,), daemon=True).start()
+            if "unwatched" not in self.fields:
+                threading.Thread(target=self.forward_loss, args=(lock,), daemon=True).start()
+            if "background" in self.fields:
+                threading.Thread(target=self.work_in_background, args=(lock,), daemon=True).start()
             protocol.write(self.name, "entered", token=lock.fencing_token)
             self.obey(lock)
         except KeyboardInterrupt:
@@ -66,6 +69,10 @@ class Task:
         lock.lost.wait()
         self.messages.put("lost")
 
+    def work_in_background(self, lock: locksidecar.Lock) -> None:
+        lock.lost.wait()
+        protocol.write(self.name, "stopped")
+
     def obey(self, lock: locksidecar.Lock) -> None:
         while (message := self.messages.get()) != "leave":
             if message == "fail":
@@ -73,7 +80,7 @@ class Task:
             if message == "check":
                 protocol.write(self.name, "checked", held=protocol.boolean(lock.held()))
             if message == "lost":
-                protocol.write(self.name, "lost")
+                protocol.write_lost(self.name, lock)
                 if self.command == "lead":
                     return
 

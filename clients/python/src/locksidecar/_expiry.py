@@ -1,0 +1,24 @@
+"""Finds out why a validity is going to end.
+
+The client's deadline passes before the sidecar names the cause, and the event draining
+does not tell a shutdown from a drain.
+"""
+
+from typing import Any
+
+
+class ExpiryCause:
+    def __init__(self, grant: dict[str, Any]) -> None:
+        self._latest = grant
+        self._draining = False
+        self._shortened = False  # by a shutdown
+
+    def observe(self, name: str, data: dict[str, Any]) -> None:
+        if name == "draining":
+            self._draining = True
+            self._shortened |= data["valid_until_boottime_ms"] < self._latest["valid_until_boottime_ms"]
+        self._latest = data
+
+    def name(self) -> str:
+        has_other_cause = self._latest.get("state") == "at_risk" or self._latest.get("max_hold_ms")
+        return "shutdown" if self._shortened or (self._draining and not has_other_cause) else "expired"

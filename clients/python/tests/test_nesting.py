@@ -1,0 +1,139 @@
+"""A request for a lock that its own thread holds."""
+
+import asyncio
+import contextlib
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+import locksidecar
+from support import TIMEOUT, eventually, run_program, states
+
+locks = locksidecar.Client()
+
+
+@contextlib.contextmanager
+def wrapped(key):
+    with locks.lock(key, wait=TIMEOUT) as lock:
+        yield lock
+
+
+@contextlib.asynccontextmanager
+async def wrapped_async(key):
+    async with locks.lock(key, wait=TIMEOUT) as lock:
+        yield lock
+
+
+def await_waiter(key):
+    eventually("a request waits", lambda: "waiting" in states(key))
+
+
+class ThreadsTest(unittest.TestCase):
+    def assert_fails(self, key, **options):
+        with self.assertRaisesRegex(locksidecar.LockHeld, "not reentrant") as caught:
+            with locksidecar.Client().lock(key, wait=TIMEOUT, **options):
+                pass
+        self.assertEqual(caught.exception.code, "held")  # not wait_timeout
+        return caught.exception
+
+    def test_inner_block_fails_and_outer_keeps_the_lock(self):
+        with locks.lock(self.id(), note="outer") as lock:
+            self.assertEqual(self.assert_fails(self.id()).holder.note, "outer")
+            self.assertTrue(lock.held())
+
+    def test_through_the_applications_context_manager(self):
+        with wrapped(self.id()):
+            with self.assertRaisesRegex(locksidecar.LockHeld, "not reentrant"), wrapped(self.id()):
+                pass
+
+    def test_inside_lead_once_and_a_decorator(self):
+        locks.lead(self.id(), lambda lock: self.assert_fails(lock.key))
+        locks.lock(self.id())(self.assert_fails)(self.id())
+        with self.assertRaisesRegex(locksidecar.LockHeld, "not reentrant"):
+            locks.once(self.id(), "a@b", lambda _: locks.once(self.id(), "a@b", print, wait=TIMEOUT))
+
+    def test_semaphore_and_shared_lock_fail_only_without_room(self):
+        with locks.lock(self.id(), limit=2), locks.lock(self.id(), limit=3):
+            self.assert_fails(self.id(), limit=3)
+        with locks.lock(self.id(), shared=True), locks.lock(self.id(), shared=True):
+            self.assert_fails(self.id())
+
+    def test_waits_for_another_threads_permit(self):
+        entered = threading.Event()
+
+        def hold_until_awaited():
+            with locks.lock(self.id(), limit=2):
+                entered.set()
+                await_waiter(self.id())
+
+        threading.Thread(target=hold_until_awaited).start()
+        entered.wait(TIMEOUT)
+        with locks.lock(self.id(), limit=2), locks.lock(self.id(), limit=2, wait=TIMEOUT) as lock:
+            self.assertTrue(lock.held())
+
+    def test_waits_for_a_lock_that_another_thread_releases(self):
+        """FastAPI enters and leaves a dependency on any threads of a pool."""
+        self.enterContext(mock.patch("locksidecar._block._warned_of_nesting", False))
+        first, second = wrapped(self.id()), wrapped(self.id())
+        with ThreadPoolExecutor(1) as pool, self.assertLogs("locksidecar") as logs:
+            pool.submit(first.__enter__).result()
+            entering = pool.submit(second.__enter__)
+            await_waiter(self.id())
+            first.__exit__(None, None, None)
+            self.assertTrue(entering.result().held())
+            second.__exit__(None, None, None)
+        self.assertIn("not reentrant", logs.output[0])
+
+    def test_greenlets_queue_and_fail_only_for_themselves(self):
+        program = """
+import sys
+if sys.argv[2] == "import first":  # as gunicorn --preload does
+    import locksidecar
+import gevent.monkey
+gevent.monkey.patch_all()
+import locksidecar
+locks = locksidecar.Client()
+
+def work():
+    with locks.lock(sys.argv[1], wait=60) as lock:
+        gevent.sleep(0.01)
+        try:
+            with locks.lock(sys.argv[1], wait=60):
+                pass
+        except locksidecar.LockHeld as error:
+            return "not reentrant" in str(error) and lock.held()
+
+print([greenlet.get() for greenlet in [gevent.spawn(work) for _ in range(3)]])
+"""
+        for order in ("patch first", "import first"):
+            self.assertEqual(run_program(self, program, self.id(), order), "[True, True, True]")
+
+
+class AsyncioTest(unittest.IsolatedAsyncioTestCase):
+    async def test_inner_block_fails(self):
+        for outer in (locks.lock, wrapped_async):
+            async with outer(self.id()):
+                with self.assertRaisesRegex(locksidecar.LockHeld, "not reentrant"):
+                    async with wrapped_async(self.id()):
+                        pass
+
+    async def test_task_that_the_holder_has_started_queues(self):
+        async def enter():
+            async with wrapped_async(self.id()) as lock:
+                return lock.held()
+
+        with self.assertNoLogs("locksidecar"):
+            async with locks.lock(self.id()):
+                waiter = asyncio.create_task(enter())
+                await asyncio.to_thread(await_waiter, self.id())
+            self.assertTrue(await waiter)
+
+    async def test_wait_that_blocks_the_holders_event_loop_fails(self):
+        async def enter():
+            with wrapped(self.id()):
+                pass
+
+        async with locks.lock(self.id()):
+            with self.assertRaisesRegex(locksidecar.LockHeld, "not reentrant"):
+                await asyncio.create_task(enter())
