@@ -143,8 +143,9 @@ func runProgram(t *testing.T, sidecar *sidecartest.Process, language, code strin
 
 // These programs supply the application's code to a block.
 const (
-	pythonProgram = `import sys
+	pythonProgram = `import contextlib, sys
 order = customer = 42
+class database: transaction = contextlib.nullcontext
 def save(order, token): print("working", token)
 def export(customer): print("working")
 def do_one_step(): print("working"); sys.exit()
