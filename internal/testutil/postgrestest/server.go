@@ -53,7 +53,7 @@ type Server struct {
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	s := newServer(t, slices.Concat(defaultSettings, settings))
-	s.run(Program("initdb"), "--pgdata", s.dataDir(), "--username", admin, "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
+	s.initialize()
 	s.writeFile("data/pg_hba.conf", []byte(hostBasedAuthentication))
 	s.Restart()
 
@@ -66,6 +66,11 @@ func Start(t testing.TB, settings ...string) *Server {
 		}
 	}
 	return s
+}
+
+func (s *Server) initialize() {
+	s.t.Helper()
+	s.run(Program("initdb"), "--pgdata", s.dataDir(), "--username", admin, "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
 }
 
 func newServer(t testing.TB, settings []string) *Server {
