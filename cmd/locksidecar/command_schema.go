@@ -22,8 +22,8 @@ func schemaCommand() *cobra.Command {
 		Long: `Print the SQL that creates the PostgreSQL store's schema and grants its
 privileges. An administrator must run it if the sidecars' role may not create
 tables, or if an application with another role calls the guard function. The
-roles must exist. Running the SQL again is safe.`,
-		Example: `  locksidecar schema --role locksidecar --app-role shop | psql -v ON_ERROR_STOP=1 shop`,
+roles must exist. Running the SQL again is safe, and creates what is missing.`,
+		Example: `  locksidecar schema --role shop | psql -v ON_ERROR_STOP=1 shop`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			name := cmp.Or(schema, os.Getenv(schemaVariable), sidecar.DefaultPostgresSchema)
@@ -39,7 +39,7 @@ roles must exist. Running the SQL again is safe.`,
 
 	flags := cmd.Flags()
 	flags.StringVar(&schema, "schema", "", "`NAME` of the schema (default $"+schemaVariable+" or "+sidecar.DefaultPostgresSchema+")")
-	flags.StringVar(&role, "role", "locksidecar", "`ROLE` with which the sidecars connect")
+	flags.StringVar(&role, "role", "locksidecar", "`ROLE` in the sidecars' URL, or a group that it belongs to")
 	flags.StringArrayVar(&applicationRoles, "app-role", nil, "`ROLE` that may call the guard function; can be repeated")
 	flags.Lookup("app-role").DefValue = "" // instead of []
 	return cmd

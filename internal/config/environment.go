@@ -60,6 +60,7 @@ type environment struct {
 	PostgresURLFile      variable `envconfig:"LOCKSIDECAR_POSTGRES_URL_FILE" type:"path" desc:"File containing the PostgreSQL URL."`
 	PostgresPasswordFile variable `envconfig:"LOCKSIDECAR_POSTGRES_PASSWORD_FILE" type:"path" desc:"File containing the PostgreSQL password, which replaces one in the URLs."`
 	PostgresSchema       variable `envconfig:"LOCKSIDECAR_POSTGRES_SCHEMA" default:"locksidecar" desc:"Schema of the lock tables."`
+	PostgresCreateSchema variable `envconfig:"LOCKSIDECAR_POSTGRES_CREATE_SCHEMA" type:"boolean" default:"true" desc:"Create the schema at startup if it is missing. With false, an administrator or a migration must run the SQL of locksidecar schema."`
 	PostgresListenURL    variable `envconfig:"LOCKSIDECAR_POSTGRES_LISTEN_URL" type:"secret" docdefault:"the PostgreSQL URL" desc:"URL of a direct connection to the same database, for notifications. Set it behind a pooler in transaction mode."`
 
 	StoreTimeout variable `envconfig:"LOCKSIDECAR_STORE_TIMEOUT" type:"duration" min:"10ms" max:"8760h" docdefault:"a quarter of the lock's TTL, between 300ms and 3s" desc:"Timeout of one request to the store. If set, it applies to every request. Keep it below a third of your shortest TTL, so that a renewal can be retried before the lock expires."`

@@ -3,9 +3,11 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -19,7 +21,9 @@ type connector struct {
 	setting  string // the name of the URL in messages
 	url      func() (string, error)
 	password func() (string, error) // may be nil
+	log      *slog.Logger
 
+	warned  atomic.Bool  // about ignored parameters
 	primary atomic.Value // the host:port of the last connection, as the URL spells it
 }
 
@@ -30,9 +34,12 @@ func (c *connector) config() (*pgxpool.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.setting, err)
 	}
-	config, err := parseURL(text)
+	config, ignored, err := parseURL(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.setting, err)
+	}
+	if len(ignored) > 0 && !c.warned.Swap(true) {
+		c.log.Warn("ignoring parameters of the PostgreSQL URL", "setting", c.setting, "parameters", strings.Join(ignored, ", "))
 	}
 
 	conn := &config.ConnConfig.Config
@@ -50,9 +57,7 @@ func (c *connector) config() (*pgxpool.Config, error) {
 // tryPrimaryFirst reorders the hosts. Otherwise a failed host that is listed first would delay
 // every new connection until it is repaired.
 func (c *connector) tryPrimaryFirst(config *pgconn.Config) {
-	first := &pgconn.FallbackConfig{Host: config.Host, Port: config.Port, TLSConfig: config.TLSConfig}
-	hosts := append([]*pgconn.FallbackConfig{first}, config.Fallbacks...)
-
+	hosts := hostsOf(config)
 	primary := c.primary.Load()
 	i := slices.IndexFunc(hosts, func(h *pgconn.FallbackConfig) bool {
 		return net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))) == primary

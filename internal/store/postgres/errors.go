@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -19,16 +20,21 @@ const (
 	classShutdown      = "57P"
 
 	codeNotSupported       = "0A000"
+	codeInvalidValue       = "22023"
 	codeReadOnly           = "25006"
 	codeUnknownDatabase    = "3D000"
 	codeUnknownSchema      = "3F000"
 	codeSerialization      = "40001"
 	codeNoPrivilege        = "42501"
+	codeSyntax             = "42601"
+	codeUnknownSetting     = "42704"
 	codeUnknownFunction    = "42883"
 	codeUnknownTable       = "42P01"
+	codeNoPrimaryKey       = "42P10" // for ON CONFLICT
 	codeDiskFull           = "53100"
 	codeOutOfMemory        = "53200"
 	codeTooManyConnections = "53300"
+	codeFixedSetting       = "55P02"
 	codeLockTimeout        = "55P03"
 	codeCanceled           = "57014"
 )
@@ -51,6 +57,9 @@ func refusal(reason store.Reason, message string, cause error) *store.Error {
 
 // connectError classifies the failure to get a connection. No request was sent.
 func connectError(err error) *store.Error {
+	if rejected := rejectedParameter(err); rejected != nil {
+		return &store.Error{Reason: store.ReasonFailed, Certain: true, Err: rejected}
+	}
 	if known := explain(err); known != nil {
 		return known
 	}
@@ -63,6 +72,33 @@ func connectError(err error) *store.Error {
 		reason = store.ReasonTimeout
 	}
 	return &store.Error{Reason: reason, Certain: true, Err: err}
+}
+
+// ParameterError means that the server or a pooler rejects a parameter of the URL, so that no
+// connection can succeed.
+type ParameterError struct{ response string }
+
+func (e *ParameterError) Error() string { return e.PublicMessage() + ": " + e.response }
+
+// PublicMessage implements [store.PublicError]. The server's response can quote a value.
+func (e *ParameterError) PublicMessage() string {
+	return "the server rejects a parameter of the PostgreSQL URL; correct or remove it"
+}
+
+// rejectedParameter returns nil unless a setting in the startup message caused the error.
+func rejectedParameter(err error) *ParameterError {
+	_, connecting := errors.AsType[*pgconn.ConnectError](err)
+	server, fromServer := errors.AsType[*pgconn.PgError](err)
+	if !connecting || !fromServer {
+		return nil
+	}
+
+	codes := []string{codeUnknownSetting, codeInvalidValue, codeFixedSetting, codeSyntax}
+	if slices.Contains(codes, server.Code) || strings.HasPrefix(server.Message, "unsupported startup parameter") || // PgBouncer
+		server.Code == codeNoPrivilege && strings.HasPrefix(server.Routine, "set_config_") {
+		return &ParameterError{server.Message}
+	}
+	return nil
 }
 
 // requestError classifies the failure of a request that may have been sent.
@@ -108,7 +144,7 @@ func explain(err error) *store.Error {
 	case code == codeUnknownDatabase:
 		return refusal(store.ReasonUnavailable, "the database does not exist", err)
 	case isSchemaMissing(err):
-		return refusal(store.ReasonUnavailable, "a table or function of the schema is missing", err)
+		return refusal(store.ReasonUnavailable, incompleteMessage, err)
 	case code == codeReadOnly:
 		return errReadOnly
 	case code == codeTooManyConnections:
@@ -130,7 +166,7 @@ func withoutReason(err error, known *store.Error) error {
 }
 
 func isSchemaMissing(err error) bool {
-	return hasCode(err, codeUnknownSchema) || hasCode(err, codeUnknownTable) || hasCode(err, codeUnknownFunction)
+	return hasCode(err, codeUnknownSchema) || hasCode(err, codeUnknownTable) || hasCode(err, codeUnknownFunction) || hasCode(err, codeNoPrimaryKey)
 }
 
 func hasCode(err error, code string) bool {

@@ -23,6 +23,7 @@ type listener struct {
 	connector *connector
 	pool      *pool // sends the probe
 	log       *slog.Logger
+	backoff   connectBackoff
 
 	ctx      context.Context // ends when the listener is closed
 	cancel   context.CancelFunc
@@ -93,7 +94,7 @@ func (l *listener) run(s *session, delay time.Duration) error {
 		return nil
 	}
 
-	conn, err := s.connect(l.connector)
+	conn, err := s.connect(l.connector, &l.backoff)
 	if err != nil {
 		if l.connector != l.pool.connector && l.pool.responds(s.ctx) {
 			l.startPolling(err, 0) // only the URL for LISTEN fails

@@ -27,7 +27,7 @@ func (b *backend) Ping(ctx context.Context) (clock record.Reading, err error) {
 
 // setUpConnection precedes the first request of each connection.
 func (b *backend) setUpConnection(ctx context.Context, conn *pgx.Conn) error {
-	if err := b.schema.ensure(ctx, conn); err != nil {
+	if err := b.ensureSchema(ctx, conn); err != nil {
 		return err
 	}
 	_, err := b.checkServer(ctx, conn)
@@ -35,20 +35,26 @@ func (b *backend) setUpConnection(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // checkServer fails unless the server is a primary with a schema of the right version. It
-// also detects a restart or failover.
+// also detects a restart, a failover or a restore.
 func (b *backend) checkServer(ctx context.Context, conn *pgx.Conn) (record.Reading, error) {
-	var now, start int64
+	var now, start, table int64
 	var supported bool
-	if err := scanFromPrimary(conn.QueryRow(ctx, b.statements.ping), &now, &start, &supported); err != nil {
+	if err := scanFromPrimary(conn.QueryRow(ctx, b.statements.ping), &now, &start, &table, &supported); err != nil {
 		return record.Reading{}, err
 	}
 	if !supported {
 		return record.Reading{}, errSchemaVersion
 	}
 
-	if previous := b.serverStart.Swap(start); previous != start && previous != 0 {
+	previousStart := b.serverStart.Swap(start)
+	previousTable := b.recordsTable.Swap(table)
+	switch {
+	case previousStart != start && previousStart != 0:
 		b.writable.Store(false)
 		b.revalidate("PostgreSQL restarted or failed over")
+	case previousTable != table && previousTable != 0:
+		b.writable.Store(false)
+		b.revalidate("the lock tables were restored or replaced")
 	}
 	return reading(now), nil
 }

@@ -24,6 +24,10 @@ const unconfirmedKey = "unconfirmed"
 type pool struct {
 	connector *connector
 	conns     *pgxpool.Pool
+	backoff   connectBackoff
+
+	// handOver passes a connection to a request for which the server has no other.
+	handOver chan *pgxpool.Conn
 }
 
 // newPool returns a pool that runs setup on each new connection. It does not connect.
@@ -33,12 +37,17 @@ func newPool(c *connector, setup func(context.Context, *pgx.Conn) error) (*pool,
 		return nil, err
 	}
 
+	p := &pool{connector: c, handOver: make(chan *pgxpool.Conn)}
 	config.BeforeConnect = func(_ context.Context, conn *pgx.ConnConfig) error {
+		if err := p.backoff.pending(); err != nil {
+			return err
+		}
 		current, err := c.config()
 		if err != nil {
 			return err
 		}
 		*conn = *current.ConnConfig
+		conn.OnPgError = p.backoff.observe(conn.OnPgError)
 		conn.OnNotice = noteUnconfirmedCommit
 		conn.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) {} // a pooler delivers those of other clients
 		return nil
@@ -46,12 +55,14 @@ func newPool(c *connector, setup func(context.Context, *pgx.Conn) error) (*pool,
 	config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 		defer cancel()
-		return setup(ctx, conn)
+		err := setup(ctx, conn)
+		p.backoff.record(err)
+		return err
 	}
 	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false } // it would double most requests
 
-	conns, err := pgxpool.NewWithConfig(context.Background(), config)
-	return &pool{connector: c, conns: conns}, err
+	p.conns, err = pgxpool.NewWithConfig(context.Background(), config)
+	return p, err
 }
 
 func noteUnconfirmedCommit(conn *pgconn.PgConn, notice *pgconn.Notice) {
@@ -60,7 +71,7 @@ func noteUnconfirmedCommit(conn *pgconn.PgConn, notice *pgconn.Notice) {
 	}
 }
 
-// read runs a request that changes no data.
+// read runs a request that can be repeated, and changes no lock.
 func (p *pool) read(ctx context.Context, request func(*pgx.Conn) error) error {
 	return retryRead(func() *store.Error { return p.run(ctx, request) })
 }
@@ -89,11 +100,11 @@ func (p *pool) responds(ctx context.Context) bool {
 }
 
 func (p *pool) run(ctx context.Context, request func(*pgx.Conn) error) *store.Error {
-	pooled, err := p.conns.Acquire(ctx)
+	pooled, err := p.acquire(ctx)
 	if err != nil {
 		return connectError(err)
 	}
-	defer release(pooled)
+	defer func() { p.release(pooled, err == nil) }()
 
 	conn := pooled.Conn()
 	clear(conn.PgConn().CustomData())
@@ -107,17 +118,7 @@ func (p *pool) run(ctx context.Context, request func(*pgx.Conn) error) *store.Er
 
 	failure := requestError(err)
 	if failure.Reason == store.ReasonBroken || errors.Is(failure, errReadOnly.Err) || isSchemaMissing(err) {
-		p.conns.Reset() // new connections find the primary, and create the schema
+		p.conns.Reset() // new connections find the primary, and check the schema
 	}
 	return failure
-}
-
-// release returns a connection to the pool. One that has failed leaves the pool at once: it
-// waits up to 15 s for its server to confirm the cancellation, and would delay a failover.
-func release(pooled *pgxpool.Conn) {
-	if pooled.Conn().IsClosed() {
-		pooled.Hijack()
-		return
-	}
-	pooled.Release()
 }

@@ -54,6 +54,7 @@ func (b *backend) Load(ctx context.Context, key store.Key) (record.Snapshot, err
 
 	snapshot, err := row{read.key, read.version, read.data}.decode()
 	snapshot.Clock = reading(read.now)
+	b.waiters.observe(&snapshot.Record)
 	return snapshot, err
 }
 
@@ -70,7 +71,7 @@ func (b *backend) List(ctx context.Context, cursor string) (page []record.Snapsh
 	return decodeAll(rows), next, err
 }
 
-// ListUnused implements [record.Backend].
+// ListUnused implements [record.Backend]. It returns each record to one sidecar at a time.
 func (b *backend) ListUnused(ctx context.Context, before time.Time, limit int) ([]record.Snapshot, error) {
 	rows, err := b.readRows(ctx, b.statements.listUnused, before, limit)
 	return decodeAll(rows), err

@@ -8,11 +8,17 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
-// reportSQL needs no privilege. Logical replication has no standby that could be promoted.
+// reportSQL needs no privilege, and so cannot read the state of a WAL sender. It counts only
+// standbys that could be promoted: not logical replication, whose senders have a database, and
+// not backups or WAL archivers.
 const reportSQL = `SELECT ` + readOnlySQL + `, current_setting('server_version'), current_database(),
 	current_setting('fsync')::boolean, current_setting('synchronous_standby_names') <> '',
-	(SELECT count(*) FROM pg_stat_replication AS sender WHERE NOT EXISTS (
-		SELECT FROM pg_replication_slots WHERE active_pid = sender.pid AND slot_type = 'logical'))`
+	(SELECT count(*) FROM pg_stat_replication AS sender
+		WHERE application_name NOT IN ('pg_basebackup', 'pg_receivewal', 'barman_streaming_backup', 'barman_receive_wal')
+		AND NOT EXISTS (
+			SELECT FROM pg_stat_activity WHERE pid = sender.pid AND datid IS NOT NULL
+			UNION ALL SELECT FROM pg_stat_progress_basebackup WHERE pid = sender.pid
+			UNION ALL SELECT FROM pg_replication_slots WHERE active_pid = sender.pid AND temporary AND slot_name ~ '^pg_basebackup_'))`
 
 // serverFacts is the result of reportSQL.
 type serverFacts struct {

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"context"
 	_ "embed"
 	"fmt"
 	"regexp"
@@ -11,8 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
-
-	"github.com/locksidecar/locksidecar/internal/store"
 )
 
 // DefaultSchema is the default of Config.Schema.
@@ -22,13 +19,33 @@ const DefaultSchema = "locksidecar"
 // that a schema supports, so a later release can add its own without locking this one out.
 const schemaVersion = 1
 
-var errSchemaVersion = refusal(store.ReasonFailed, "the schema belongs to another version of locksidecar; upgrade this sidecar", nil)
-
 // maxIdentifierBytes is the length at which PostgreSQL silently truncates a name.
 const maxIdentifierBytes = 63
 
 //go:embed schema.sql
 var createSQL string
+
+// Expressions that need no privilege.
+const (
+	// presentSQL is an array with the names of the schema's objects that exist. A primary key
+	// has its default name here, whatever a tool has renamed it to.
+	presentSQL = `ARRAY(
+    SELECT name FROM pg_catalog.pg_namespace AS n, LATERAL (
+      SELECT relname::text FROM pg_catalog.pg_class
+      WHERE relnamespace = n.oid AND relname IN ('lock_schema', 'lock_records', 'lock_grants', 'lock_records_keep_hour_idx')
+      UNION SELECT relname || '_pkey' FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_index ON indrelid = c.oid AND indisprimary
+      WHERE relnamespace = n.oid AND relname IN ('lock_schema', 'lock_records', 'lock_grants')
+      UNION SELECT proname::text FROM pg_catalog.pg_proc
+      WHERE pronamespace = n.oid AND (proname = 'lock_swap' OR proname = 'check' AND proargnames = '{key, token, prefix}')) AS object (name)
+    WHERE nspname = '{{name}}')`
+
+	// publishedSQL is true if a new table of the schema becomes part of a publication.
+	publishedSQL = `EXISTS (
+    SELECT FROM pg_catalog.pg_publication WHERE puballtables
+    UNION ALL SELECT FROM pg_catalog.pg_depend JOIN pg_catalog.pg_namespace AS n ON n.oid = refobjid
+    WHERE classid = pg_catalog.to_regclass('pg_catalog.pg_publication_namespace')
+      AND refclassid = 'pg_catalog.pg_namespace'::regclass AND nspname = '{{name}}')`
+)
 
 const (
 	sidecarGrantsSQL = `
@@ -59,6 +76,7 @@ func CheckSchemaName(name string) error {
 
 // expand fills in the placeholders of SQL text.
 func (s schema) expand(sql string) string {
+	sql = strings.NewReplacer("{{present}}", presentSQL, "{{published}}", publishedSQL).Replace(sql)
 	return strings.NewReplacer(
 		"{{schema}}", `"`+string(s)+`"`,
 		"{{name}}", string(s),
@@ -66,7 +84,7 @@ func (s schema) expand(sql string) string {
 	).Replace(sql)
 }
 
-// SchemaSQL returns a script that creates the schema unless it exists, and grants the
+// SchemaSQL returns a script that creates what is missing of the schema, and grants the
 // privileges that sidecars and applications need.
 func SchemaSQL(name, sidecarRole string, applicationRoles []string) (string, error) {
 	if err := CheckSchemaName(name); err != nil {
@@ -91,28 +109,4 @@ func checkRoleName(role string) error {
 		return fmt.Errorf("the role name %q must be 1 to %d bytes of UTF-8 without control characters", role, maxIdentifierBytes)
 	}
 	return nil
-}
-
-// ensure creates the schema if it is missing.
-func (s schema) ensure(ctx context.Context, conn *pgx.Conn) error {
-	if encoding := conn.PgConn().ParameterStatus("server_encoding"); encoding != "UTF8" && encoding != "SQL_ASCII" {
-		return refusal(store.ReasonFailed, "the database's encoding cannot represent every key; use a database with the encoding UTF8", nil)
-	}
-
-	const existsSQL = `SELECT EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname = $1 AND tablename = 'lock_schema')`
-	var exists bool
-	if err := conn.QueryRow(ctx, existsSQL, string(s)).Scan(&exists); err != nil {
-		return err
-	}
-	if exists {
-		return nil
-	}
-	return s.create(ctx, conn)
-}
-
-// create sends one message, so that a paused sidecar cannot keep the advisory lock. With a
-// higher isolation level, the script would not see the tables that it has waited for.
-func (s schema) create(ctx context.Context, conn *pgx.Conn) error {
-	const prelude = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL synchronous_commit = on;\n"
-	return conn.PgConn().Exec(ctx, prelude+s.expand(createSQL)).Close()
 }

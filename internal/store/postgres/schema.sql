@@ -1,45 +1,88 @@
--- The tables and functions of locksidecar, version {{version}}. If they exist, nothing changes.
+-- The tables and functions of locksidecar, version {{version}}. This block creates only what is
+-- missing, so it can be repeated while sidecars run.
 DO $create$
+DECLARE
+  caller    text := pg_catalog.current_setting('role');
+  db        record;
+  namespace record;
+  present   text[];
+  new_owner name;
 BEGIN
   -- Sidecars that start together run this block one at a time.
   PERFORM pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtext('locksidecar'), pg_catalog.hashtext('{{name}}'));
-  IF EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname = '{{name}}' AND tablename = 'lock_schema') THEN
-    RETURN;
-  END IF;
+  SELECT oid, datdba, datacl INTO db FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database();
+  SELECT oid, nspowner, nspacl INTO namespace FROM pg_catalog.pg_namespace WHERE nspname = '{{name}}';
+  present := {{present}};
+
+  -- New objects belong to the owner of the existing ones, or else to the role that gives the
+  -- caller the right to create them. They then outlast the caller's login.
+  SELECT rolname INTO new_owner FROM pg_catalog.pg_roles JOIN (
+    SELECT 1, relowner FROM pg_catalog.pg_class
+    WHERE relnamespace = namespace.oid AND relname IN ('lock_schema', 'lock_records', 'lock_grants')
+    UNION ALL VALUES (2, db.datdba), (3, namespace.nspowner)
+    UNION ALL SELECT 4, grantee FROM pg_catalog.aclexplode(CASE WHEN namespace.oid IS NULL THEN db.datacl ELSE namespace.nspacl END)
+  ) AS candidate (preference, id) ON id = oid
+  WHERE rolname !~ '^pg_' AND pg_catalog.pg_has_role(oid, 'USAGE')
+    AND pg_catalog.pg_has_role(oid, CASE WHEN pg_catalog.current_setting('server_version_num')::integer < 160000 THEN 'MEMBER' ELSE 'SET' END)
+    AND (preference = 1 OR coalesce(
+      pg_catalog.has_schema_privilege(oid, namespace.oid, 'CREATE') AND pg_catalog.has_schema_privilege(oid, namespace.oid, 'USAGE'),
+      pg_catalog.has_database_privilege(oid, db.oid, 'CREATE')))
+  ORDER BY preference, rolname = current_user, oid LIMIT 1;
+  PERFORM pg_catalog.set_config('role', coalesce(new_owner, caller), true);
 
   -- CREATE SCHEMA IF NOT EXISTS would need a privilege even if the schema exists.
-  IF NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = '{{name}}') THEN
+  IF namespace.oid IS NULL THEN
     CREATE SCHEMA {{schema}};
   END IF;
 
-  CREATE TABLE {{schema}}.lock_schema (version integer PRIMARY KEY);
-  INSERT INTO {{schema}}.lock_schema VALUES ({{version}});
+  IF 'lock_schema' <> ALL (present) THEN
+    CREATE TABLE {{schema}}.lock_schema (version integer);
+  END IF;
+  IF 'lock_schema_pkey' <> ALL (present) THEN
+    ALTER TABLE {{schema}}.lock_schema ADD PRIMARY KEY (version);
+  END IF;
+  IF NOT EXISTS (SELECT FROM {{schema}}.lock_schema) THEN
+    INSERT INTO {{schema}}.lock_schema VALUES ({{version}});
+  ELSIF NOT EXISTS (SELECT FROM {{schema}}.lock_schema WHERE version = {{version}}) THEN
+    RAISE EXCEPTION 'the schema {{name}} belongs to another version of locksidecar';
+  END IF;
 
   -- One row per key, with its holders and waiters. Only keep_hour is indexed, so that most
   -- updates change no index. With the prefix in that index, the planner would use it to find
   -- a key while its statistics describe an almost empty table.
-  CREATE TABLE {{schema}}.lock_records (
-    prefix     text COLLATE "C",
-    key        text COLLATE "C",
-    version    bigint NOT NULL,
-    record     text NOT NULL,
-    keep_until timestamptz NOT NULL,
-    keep_hour  timestamptz NOT NULL,
-    PRIMARY KEY (prefix, key)
-  ) WITH (fillfactor = 70);
-  CREATE INDEX ON {{schema}}.lock_records (keep_hour);
+  IF 'lock_records' <> ALL (present) THEN
+    CREATE TABLE {{schema}}.lock_records (
+      prefix     text COLLATE "C",
+      key        text COLLATE "C",
+      version    bigint NOT NULL,
+      record     text NOT NULL,
+      keep_until timestamptz NOT NULL,
+      keep_hour  timestamptz NOT NULL
+    ) WITH (fillfactor = 70);
+  END IF;
+  IF 'lock_records_pkey' <> ALL (present) THEN
+    ALTER TABLE {{schema}}.lock_records ADD PRIMARY KEY (prefix, key);
+  END IF;
+  IF 'lock_records_keep_hour_idx' <> ALL (present) THEN
+    CREATE INDEX lock_records_keep_hour_idx ON {{schema}}.lock_records (keep_hour);
+  END IF;
 
   -- One row per grant. A guard locks it FOR KEY SHARE, which prevents its deletion but not
   -- its renewal.
-  CREATE TABLE {{schema}}.lock_grants (
-    prefix        text COLLATE "C",
-    key           text COLLATE "C",
-    fencing_token bigint,
-    expires_at    timestamptz NOT NULL,
-    PRIMARY KEY (prefix, key, fencing_token)
-  ) WITH (fillfactor = 70);
+  IF 'lock_grants' <> ALL (present) THEN
+    CREATE TABLE {{schema}}.lock_grants (
+      prefix        text COLLATE "C",
+      key           text COLLATE "C",
+      fencing_token bigint,
+      expires_at    timestamptz NOT NULL
+    ) WITH (fillfactor = 70);
+  END IF;
+  IF 'lock_grants_pkey' <> ALL (present) THEN
+    ALTER TABLE {{schema}}.lock_grants ADD PRIMARY KEY (prefix, key, fencing_token);
+  END IF;
 
   -- The guard. It is not STRICT, because a null argument must fail too.
+  IF 'check' <> ALL (present) THEN
   CREATE FUNCTION {{schema}}.check(key text, token bigint, prefix text DEFAULT 'lock:') RETURNS boolean
   LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
   AS $function$
@@ -56,11 +99,14 @@ BEGIN
       HINT = format('Roll back, and acquire the lock again. If LOCKSIDECAR_KEY_PREFIX is not %L, pass it as the third argument.', $3);
   END
   $function$;
+  REVOKE ALL ON FUNCTION {{schema}}.check FROM PUBLIC;
+  END IF;
 
   -- The sidecars' compare-and-swap. Version 0 is a missing record, and a null new_record
   -- deletes it. The record's grants are current_tokens, with their expiry, and ended_tokens.
   -- If new_version is null, nothing was written: either the record has changed, or
   -- transactions guard the grants in guarded_tokens, which the write would forget.
+  IF 'lock_swap' <> ALL (present) THEN
   CREATE FUNCTION {{schema}}.lock_swap(
     lock_prefix text, lock_key text, old_version bigint, new_record text, new_keep_until timestamptz,
     current_tokens bigint[], expiries timestamptz[], ended_tokens bigint[], channels text[],
@@ -138,7 +184,24 @@ BEGIN
     new_version := next_version;
   END
   $function$;
+  REVOKE ALL ON FUNCTION {{schema}}.lock_swap FROM PUBLIC;
+  END IF;
+  PERFORM pg_catalog.set_config('role', caller, true);
 
-  REVOKE ALL ON FUNCTION {{schema}}.check, {{schema}}.lock_swap FROM PUBLIC;
+  -- pg_dump fails if its role cannot read every table.
+  IF NOT pg_catalog.has_schema_privilege(db.datdba, '{{name}}', 'USAGE') THEN
+    EXECUTE pg_catalog.format('GRANT USAGE ON SCHEMA {{schema}} TO %s', db.datdba::regrole);
+  END IF;
+  IF EXISTS (
+    SELECT FROM unnest('{lock_schema, lock_records, lock_grants}'::text[]) AS name
+    WHERE NOT pg_catalog.has_table_privilege(db.datdba, '{{schema}}.' || name, 'SELECT'))
+  THEN
+    EXECUTE pg_catalog.format('GRANT SELECT ON {{schema}}.lock_schema, {{schema}}.lock_records, {{schema}}.lock_grants TO %s', db.datdba::regrole);
+  END IF;
+
+  IF NOT present @> '{lock_schema, lock_records, lock_grants}' AND {{published}} THEN
+    RAISE WARNING 'a publication includes the new tables of the schema {{name}}' USING
+      HINT = 'Logical replication stops until each subscriber has these tables too.';
+  END IF;
 END
 $create$;

@@ -76,14 +76,19 @@ func (s *session) remove(sub *subscription) (left int) {
 	return len(s.subscriptions)
 }
 
-func (s *session) connect(c *connector) (*pgconn.PgConn, error) {
+func (s *session) connect(c *connector, backoff *connectBackoff) (*pgconn.PgConn, error) {
+	if err := backoff.pending(); err != nil {
+		return nil, err
+	}
 	config, err := c.config()
 	if err != nil {
 		return nil, err
 	}
 
 	config.ConnConfig.OnNotification = func(_ *pgconn.PgConn, n *pgconn.Notification) { s.deliver(n) }
-	return pgconn.ConnectConfig(s.ctx, &config.ConnConfig.Config)
+	conn, err := pgconn.ConnectConfig(s.ctx, &config.ConnConfig.Config)
+	backoff.record(err)
+	return conn, err
 }
 
 func closeConnection(conn *pgconn.PgConn) {

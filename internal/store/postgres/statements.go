@@ -51,11 +51,18 @@ func newStatements(s schema) statements {
 		list: s.expand(`SELECT ` + readOnlySQL + `, key, version, record FROM {{schema}}.lock_records
 			WHERE prefix = $1 AND key > $2 ORDER BY key LIMIT $3`),
 
-		listUnused: s.expand(`SELECT ` + readOnlySQL + `, key, version, record FROM {{schema}}.lock_records
-			WHERE prefix = $1 AND keep_hour <= $2 AND keep_until < $2 LIMIT $3`),
+		// Other sidecars skip the returned rows for a minute, so each is deleted by one. That
+		// changes no version and no index, and may be lost in a crash.
+		listUnused: s.expand(`UPDATE {{schema}}.lock_records SET keep_until = $2::timestamptz + interval '1 minute'
+			WHERE ctid = ANY (ARRAY(
+				SELECT ctid FROM {{schema}}.lock_records
+				WHERE prefix = $1 AND keep_hour <= $2 AND keep_until < $2 LIMIT $3 FOR UPDATE SKIP LOCKED))
+			AND set_config('synchronous_commit', 'off', true) = 'off'
+			RETURNING ` + readOnlySQL + `, key, version, record`),
 
-		ping: s.expand(`SELECT ` + readOnlySQL + `, ` + clockSQL + `, ` + serverStartSQL + `,
-			EXISTS (SELECT FROM {{schema}}.lock_schema WHERE version = {{version}})`),
+		// lock_schema is empty in a copy that was made without data.
+		ping: s.expand(`SELECT ` + readOnlySQL + `, ` + clockSQL + `, ` + serverStartSQL + `, '{{schema}}.lock_records'::regclass::bigint,
+			(SELECT coalesce(bool_or(version = {{version}}), true) FROM {{schema}}.lock_schema)`),
 
 		// The probe creates a record with a grant, and deletes both in the same transaction.
 		probe: s.expand(`SELECT deleted.new_version

@@ -22,7 +22,9 @@ type Config struct {
 	ListenURL func() (string, error) // bypasses a pooler for LISTEN; nil means URL
 	Password  func() (string, error) // replaces the password of both URLs, unless it is nil
 
-	Schema    string // the default is DefaultSchema
+	Schema         string // the default is DefaultSchema
+	NoCreateSchema bool   // an administrator creates the schema
+
 	KeyPrefix string
 	Holder    string       // the label in this process's tokens
 	Log       *slog.Logger // the default discards
@@ -45,10 +47,14 @@ type backend struct {
 	pool       *pool
 	batcher    *batcher
 	listener   *listener
+	waiters    *waiters
 
-	revalidate  func(reason string)
-	serverStart atomic.Int64 // identifies the server process that last responded
-	writable    atomic.Bool  // the last write on that server succeeded
+	revalidate     func(reason string)
+	noCreateSchema bool
+	schemaSeen     atomic.Bool  // a part of the schema has existed
+	recordsTable   atomic.Int64 // the OID of lock_records in the last response
+	serverStart    atomic.Int64 // identifies the server process that last responded
+	writable       atomic.Bool  // the last write on that server succeeded
 }
 
 var (
@@ -62,22 +68,25 @@ func newBackend(c Config) (*backend, error) {
 		return nil, err
 	}
 
-	requests := &connector{setting: "LOCKSIDECAR_POSTGRES_URL", url: c.URL, password: c.Password}
+	log := cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	requests := &connector{setting: "LOCKSIDECAR_POSTGRES_URL", url: c.URL, password: c.Password, log: log}
 	notifications := requests
 	if c.ListenURL != nil {
-		notifications = &connector{setting: "LOCKSIDECAR_POSTGRES_LISTEN_URL", url: c.ListenURL, password: c.Password}
+		notifications = &connector{setting: "LOCKSIDECAR_POSTGRES_LISTEN_URL", url: c.ListenURL, password: c.Password, log: log}
 		if _, err := notifications.config(); err != nil {
 			return nil, err
 		}
 	}
 
 	b := &backend{schema: schema(name), prefix: c.KeyPrefix, statements: newStatements(schema(name)), revalidate: func(string) {}}
+	b.noCreateSchema = c.NoCreateSchema
 	var err error
 	if b.pool, err = newPool(requests, b.setUpConnection); err != nil {
 		return nil, err
 	}
+	b.waiters = newWaiters()
 	b.batcher = newBatcher(b.pool, b.send)
-	b.listener = newListener(notifications, b.pool, cmp.Or(c.Log, slog.New(slog.DiscardHandler)))
+	b.listener = newListener(notifications, b.pool, log)
 	return b, nil
 }
 

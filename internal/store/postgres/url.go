@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -23,21 +24,28 @@ var defaultParameters = []string{
 	"sslmode=prefer", "sslrootcert=", "sslcert=", "sslkey=", "sslpassword=", "sslcertmode=allow", "sslsni=1", "sslnegotiation=",
 	"channel_binding=", "require_auth=", "min_protocol_version=", "max_protocol_version=", "passfile=", "options=", "timezone=",
 	"target_session_attrs=any", "application_name=locksidecar", "connect_timeout=3",
-	"pool_max_conns=2", "pool_max_conn_idle_time=30s", "pool_health_check_period=15s", "pool_max_conn_lifetime_jitter=10m",
+	"pool_max_conns=2", "pool_max_conn_idle_time=15s", "pool_health_check_period=0", "pool_max_conn_lifetime_jitter=10m",
 }
 
 var errURLSyntax = errors.New("want postgres://USER:PASSWORD@HOST:PORT/DATABASE?PARAMETERS, with special characters percent-encoded, such as %40 for @")
 
-// parseURL reads a URL and the TLS files that it names. Errors do not quote the URL.
-func parseURL(text string) (*pgxpool.Config, error) {
+// parseURL reads a URL and the TLS files that it names. It also returns the names of the
+// parameters that have no effect. Errors do not quote the URL.
+func parseURL(text string) (config *pgxpool.Config, ignored []string, err error) {
 	complete, err := withDefaults(text)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
-	config, err := pgxpool.ParseConfig(complete)
+	config, err = pgxpool.ParseConfig(complete)
 	if err != nil {
-		return nil, describeParseError(err)
+		return nil, nil, describeParseError(err)
+	}
+
+	// The pool's check for idle connections reverses their order. If it ran more often, they
+	// would take turns, and none would be idle for long enough.
+	if config.HealthCheckPeriod <= 0 {
+		config.HealthCheckPeriod = max(config.MaxConnIdleTime, time.Second) * 4 / 3
 	}
 
 	conn := config.ConnConfig
@@ -48,7 +56,8 @@ func parseURL(text string) (*pgxpool.Config, error) {
 			delete(conn.RuntimeParams, name) // PgBouncer refuses parameters that it does not know
 		}
 	}
-	return config, nil
+	ignored, err = applyClientParameters(&conn.Config)
+	return config, ignored, err
 }
 
 // withDefaults returns a URL that leaves no parameter to the environment.
@@ -60,17 +69,21 @@ func withDefaults(text string) (string, error) {
 	base, user, password, hosts, database, query := parts[1], parts[2], parts[3], parts[4], parts[5], parts[6]
 
 	given, _ := url.ParseQuery(query) // pgx reports a malformed query
+	noHost := given.Get("host") == "" && slices.ContainsFunc(strings.Split(hosts, ","), lacksHost)
 	switch {
 	case user == "" && given.Get("user") == "":
 		return "", errors.New("the URL names no user")
 	case database == "" && given.Get("dbname") == "":
 		return "", errors.New("the URL names no database")
-	case given.Get("host") == "" && slices.ContainsFunc(strings.Split(hosts, ","), lacksHost):
+	case noHost && given.Get("hostaddr") == "":
 		return "", errors.New("the URL names no host")
 	}
 
 	// Later parameters override earlier ones, and all override the rest of the URL.
 	parameters := slices.Clone(defaultParameters)
+	if noHost {
+		parameters = append(parameters, "host="+url.QueryEscape(given.Get("hostaddr")))
+	}
 	if password == "" {
 		parameters = append(parameters, "password=")
 	}

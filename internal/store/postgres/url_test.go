@@ -13,7 +13,7 @@ import (
 // describe returns where and how a URL connects.
 func describe(t *testing.T, url string) string {
 	t.Helper()
-	config, err := parseURL(url)
+	config, _, err := parseURL(url)
 	if err != nil {
 		t.Fatalf("parseURL(%q) = %v, want nil", url, err)
 	}

@@ -18,7 +18,11 @@ func (b *backend) Watch(ctx context.Context, filter record.Filter, ready func(),
 			changed(event)
 		}
 	}
-	return b.listener.listen(ctx, &subscription{channel: b.channel(filter), ready: ready, notified: notified})
+	sub := &subscription{channel: b.channel(filter), ready: ready, notified: notified}
+	if filter.Process == "" {
+		return b.listener.listen(ctx, sub)
+	}
+	return b.waiters.whileWaiting(ctx, filter.Process, func(ctx context.Context) error { return b.listener.listen(ctx, sub) })
 }
 
 // channel returns the name of a filter's channel. It is a hash, because a name has at most

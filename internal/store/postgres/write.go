@@ -30,6 +30,8 @@ func newChange(old record.Snapshot) change {
 
 // Swap implements [record.Backend].
 func (b *backend) Swap(ctx context.Context, w record.Write) (record.Snapshot, error) {
+	b.waiters.observe(w.New)
+
 	c := newChange(w.Old)
 	c.data = new(string(record.Encode(w.New)))
 	c.keepUntil = w.KeepUntil

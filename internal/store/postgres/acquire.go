@@ -1,0 +1,88 @@
+package postgres
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// handOverWait is how long a request waits for another's connection before it asks the pool again.
+const handOverWait = 20 * time.Millisecond
+
+// acquire returns a connection. If the server has no more, requests share those that are open.
+func (p *pool) acquire(ctx context.Context) (*pgxpool.Conn, error) {
+	for {
+		pooled, err := p.acquireOpen(ctx)
+		if !hasCode(err, codeTooManyConnections) {
+			return pooled, err
+		}
+		if stat := p.conns.Stat(); stat.AcquiredConns()+stat.IdleConns() == 0 {
+			return nil, err
+		}
+
+		select {
+		case pooled := <-p.handOver:
+			return pooled, nil
+		case <-time.After(handOverWait):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+// acquireOpen skips the connections that the server has closed, as in a restart. A write that
+// is sent on one of them has an unknown outcome.
+func (p *pool) acquireOpen(ctx context.Context) (*pgxpool.Conn, error) {
+	for range p.conns.Stat().IdleConns() {
+		pooled, err := p.conns.Acquire(ctx)
+		if err != nil || !isReadable(pooled.Conn().PgConn().Conn()) {
+			return pooled, err
+		}
+		closeConnection(pooled.Hijack().PgConn())
+	}
+	return p.conns.Acquire(ctx)
+}
+
+// isReadable reports whether a socket has data or has ended. It does not wait. On an idle
+// connection, the data is the server's last message.
+func isReadable(conn net.Conn) (readable bool) {
+	if encrypted, ok := conn.(*tls.Conn); ok {
+		conn = encrypted.NetConn()
+	}
+	socket, ok := conn.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return true
+	}
+
+	err = raw.Control(func(fd uintptr) {
+		_, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+		readable = !errors.Is(err, syscall.EAGAIN)
+	})
+	return readable || err != nil
+}
+
+// release returns a connection to the pool. One that has failed leaves the pool at once: it
+// waits up to 15 s for its server to confirm the cancellation, and would delay a failover.
+func (p *pool) release(pooled *pgxpool.Conn, succeeded bool) {
+	switch {
+	case pooled.Conn().IsClosed():
+		pooled.Hijack()
+	case !succeeded:
+		pooled.Release()
+	default:
+		select {
+		case p.handOver <- pooled:
+		default:
+			pooled.Release()
+		}
+	}
+}

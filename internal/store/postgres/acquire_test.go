@@ -1,0 +1,138 @@
+package postgres
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/store/record"
+	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+const connectionsSQL = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'locksidecar'"
+
+// openBothConnections makes two requests overlap.
+func (p *process) openBothConnections() {
+	p.t.Helper()
+	err := p.backend.pool.read(request(p.t), func(*pgx.Conn) error {
+		_, err := p.backend.Ping(request(p.t))
+		return err
+	})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func TestIdleSidecarClosesItsSecondConnection(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
+	p := open(t, newConfig(server.URL()+"&pool_max_conn_idle_time=1s"))
+	p.openBothConnections()
+
+	verify.Eventually(t, "one connection serves the health checks", func() bool {
+		p.awaitReady()
+		return server.Exec(connectionsSQL) == "1"
+	})
+	if config, _, _ := parseURL(server.URL()); config.HealthCheckPeriod <= config.MaxConnIdleTime {
+		t.Errorf("by default, the pool reorders its connections every %v, want more than %v", config.HealthCheckPeriod, config.MaxConnIdleTime)
+	}
+}
+
+func TestListenEndsAfterTheLastWait(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
+	c := newConfig(server.URL() + "&application_name=requests")
+	c.ListenURL = fixed(server.URL())
+	holder, p := open(t, c), open(t, c)
+	p.backend.waiters.idleTime = time.Second
+	p.listen(store.EventHandler{})
+
+	for i := range 2 {
+		spec := store.ClaimSpec{Key: store.Key(fmt.Sprint(i))}
+		g := holder.acquire(spec)
+		spec.Waits = true
+		waiter := p.claim(spec)
+		verify.Eventually(t, "the waiting sidecar listens", func() bool {
+			wantRefused(t, waiter)
+			return server.Exec(connectionsSQL) == "1"
+		})
+
+		g.release(0)
+		awaitGrant(t, waiter)
+		server.Await("SELECT (" + connectionsSQL + ") = 0")
+	}
+}
+
+func TestFirstWriteAfterARestartSucceeds(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
+	server.EnableTLS(redistest.NewCA(t))
+
+	var grants []grant
+	for _, mode := range []string{"disable", "require"} {
+		p := open(t, newConfig(server.URL()+"&sslmode="+mode))
+		grants = append(grants, p.acquire(store.ClaimSpec{}))
+		p.openBothConnections()
+	}
+
+	server.Shutdown()
+	server.Restart()
+	for _, g := range grants {
+		g.release(0)
+	}
+}
+
+func TestFullServer(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
+	refusals := func() int { return strings.Count(server.Log(), "too many connections") }
+
+	t.Run("gets few attempts", func(t *testing.T) {
+		server.Exec("ALTER ROLE " + owner + " CONNECTION LIMIT 0")
+		p := open(t, newConfig(server.URL()))
+
+		start := time.Now()
+		for range 200 {
+			_, err := p.claim(store.ClaimSpec{}).Acquire(request(t), 0)
+			wantFailure(t, err, store.ReasonBusy, "no free connection")
+			wantFailure(t, p.backend.Watch(request(t), record.Filter{Key: key}, func() {}, func(record.Event) {}), store.ReasonBusy, "no free connection")
+		}
+
+		// Requests and LISTEN each make five quick attempts, and then at most one per second.
+		if got, limit := refusals(), 2*(6+int(time.Since(start).Seconds())); got < 2 || got > limit {
+			t.Errorf("400 requests caused %d connection attempts, want 2 to %d", got, limit)
+		}
+	})
+
+	t.Run("serves all requests on one connection", func(t *testing.T) {
+		server.Exec("ALTER ROLE " + owner + " CONNECTION LIMIT 1")
+		p := open(t, newConfig(server.URL()))
+		p.awaitReady()
+		before := refusals()
+
+		// A request is refused a second connection while the first is in use.
+		var clients sync.WaitGroup
+		_ = p.backend.pool.read(request(t), func(*pgx.Conn) error {
+			for i := range 10 {
+				clients.Go(func() {
+					if _, err := p.claim(store.ClaimSpec{Key: store.Key(fmt.Sprint(i))}).Acquire(request(t), 0); err != nil {
+						t.Errorf("Acquire = %v, want nil", err)
+					}
+					if _, err := p.backend.Ping(request(t)); err != nil {
+						t.Errorf("Ping = %v, want nil", err)
+					}
+				})
+			}
+			verify.Eventually(t, "the server refuses a connection", func() bool { return refusals() > before })
+			return nil
+		})
+		clients.Wait()
+	})
+}
