@@ -36,6 +36,14 @@ func permissionCases(t *test) {
 		}
 	})
 
+	t.run("a Role for one Lease suffices for its lock", func(t *test) {
+		t.namespace.AllowOnly("lock-k")
+		s := t.open(process{})
+		t.check(s.Ping(t.context()))
+		t.release(t.hold(s, exclusive), 0)
+		t.wantRefusal(t.acquireError(s, store.ClaimSpec{Key: "other"}), "may not", remedy)
+	})
+
 	t.run("a revoked permission fails the request and the next ping", func(t *test) {
 		s := t.open(process{})
 		t.check(s.Ping(t.context()))

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 	"sync/atomic"
 
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -18,6 +19,7 @@ type backend struct {
 	prefix namePrefix
 
 	lastReview atomic.Pointer[review]
+	stripped   atomic.Bool // admission control removed the record from the latest write or dry run
 }
 
 var (
@@ -36,6 +38,8 @@ func (b *backend) Load(ctx context.Context, key store.Key) (record.Snapshot, err
 		return record.Snapshot{Record: record.Record{Key: key}, Clock: reading}, nil
 	case err != nil:
 		return record.Snapshot{}, err
+	case b.stripped.Load() && !l.hasRecord() && strings.HasPrefix(l.Spec.HolderIdentity, identityPrefix):
+		return record.Snapshot{}, errRecordRemoved // the holder is only the trace of such a write
 	}
 	return b.snapshot(&l, key, reading)
 }
@@ -53,10 +57,22 @@ func (b *backend) Swap(ctx context.Context, w record.Write) (record.Snapshot, er
 	if err != nil {
 		return record.Snapshot{}, conflictIfDeleted(err)
 	}
+	if err := b.checkRecordIsKept(&stored); err != nil {
+		return record.Snapshot{}, err
+	}
 	if stored.Spec != sent.Spec || stored.Metadata.Annotations[recordAnnotation] != sent.Metadata.Annotations[recordAnnotation] {
 		return record.Snapshot{}, errChangedByWebhook
 	}
 	return b.snapshot(&stored, w.New.Key, reading)
+}
+
+// checkRecordIsKept takes the server's response to a write.
+func (b *backend) checkRecordIsKept(stored *lease) error {
+	b.stripped.Store(!stored.hasRecord())
+	if !stored.hasRecord() {
+		return errRecordRemoved
+	}
+	return nil
 }
 
 // Append implements [record.Appender]. The API server resolves the conflicts of a patch itself.
@@ -92,7 +108,7 @@ func (b *backend) Delete(ctx context.Context, old record.Snapshot) error {
 }
 
 // Close implements [record.Backend].
-func (b *backend) Close() { b.client.transport.CloseIdleConnections() }
+func (b *backend) Close() { b.client.connections.close() }
 
 func (b *backend) snapshot(l *lease, key store.Key, reading record.Reading) (record.Snapshot, error) {
 	got, err := b.decode(l, key)

@@ -5,9 +5,9 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"sync/atomic"
@@ -17,53 +17,20 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/record"
 )
 
-const (
-	connectTimeout = 10 * time.Second
-
-	// A connection is replaced if it is silent and then does not answer an HTTP/2 ping.
-	silenceTimeout = 5 * time.Second
-	pingTimeout    = 3 * time.Second
-
-	userAgent = "locksidecar" // also the name in managedFields
-)
+const userAgent = "locksidecar" // also the name in managedFields
 
 // client sends requests to the API server. It never repeats one.
 type client struct {
-	server    string
-	namespace string
-	token     func() (string, error)
-	transport *http.Transport
+	server      string
+	namespace   string
+	token       func() (string, error)
+	connections *connections
 
 	denials atomic.Int64 // counts the requests that lacked a permission
 }
 
 func newClient(server, namespace string, token func() (string, error), tlsConfig func() (*tls.Config, error)) *client {
-	return &client{
-		server:    server,
-		namespace: namespace,
-		token:     token,
-		transport: &http.Transport{
-			DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-				return dial(ctx, network, addr, tlsConfig)
-			},
-			ForceAttemptHTTP2:  true,
-			DisableCompression: true,
-			HTTP2:              &http.HTTP2Config{SendPingTimeout: silenceTimeout, PingTimeout: pingTimeout},
-		},
-	}
-}
-
-// dial connects with the current certificate authorities.
-func dial(ctx context.Context, network, addr string, tlsConfig func() (*tls.Config, error)) (net.Conn, error) {
-	config, err := tlsConfig()
-	if err != nil {
-		return nil, err
-	}
-	config = config.Clone()
-	config.NextProtos = []string{"h2", "http/1.1"}
-
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: connectTimeout}, Config: config}
-	return dialer.DialContext(ctx, network, addr)
+	return &client{server: server, namespace: namespace, token: token, connections: newConnections(tlsConfig)}
 }
 
 // call sends a request and decodes the response into out. It also reads the server's clock,
@@ -74,7 +41,39 @@ func (c *client) call(ctx context.Context, method, path string, in, out any) (re
 
 // stream is like call, for a response that is too large or too slow to decode at once.
 func (c *client) stream(ctx context.Context, method, path string, in any, read func(*json.Decoder) error) (record.Reading, error) {
-	response, err := c.send(ctx, method, path, in)
+	conn := c.connections.current.Load()
+	request, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(conn.ctx, cancel)()
+
+	reading, err := c.exchange(request, conn, method, path, in, read)
+	if !errors.Is(request.Err(), context.Canceled) && suggestsBrokenServer(err) {
+		c.connections.replaceIfNotReady(c.isReady)
+	}
+	return reading, err
+}
+
+// suggestsBrokenServer reports whether a request timed out or got a 5xx.
+func suggestsBrokenServer(err error) bool {
+	refusal, refused := errors.AsType[status](err)
+	return hasReason(err, store.ReasonTimeout) || refused && refusal.Code >= http.StatusInternalServerError
+}
+
+// isReady reports whether a connection's server responds, and does not report a failure.
+func (c *client) isReady(ctx context.Context, conn *connection) bool {
+	ctx, cancel := context.WithTimeout(ctx, readinessTimeout)
+	defer cancel()
+
+	response, err := c.send(ctx, conn, http.MethodGet, "/readyz", nil)
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	return response.StatusCode < http.StatusInternalServerError
+}
+
+func (c *client) exchange(ctx context.Context, conn *connection, method, path string, in any, read func(*json.Decoder) error) (record.Reading, error) {
+	response, err := c.send(ctx, conn, method, path, in)
 	if err != nil {
 		return record.Reading{}, err
 	}
@@ -96,7 +95,7 @@ func (c *client) stream(ctx context.Context, method, path string, in any, read f
 	return reading, nil
 }
 
-func (c *client) send(ctx context.Context, method, path string, in any) (*http.Response, error) {
+func (c *client) send(ctx context.Context, conn *connection, method, path string, in any) (*http.Response, error) {
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	request, err := c.newRequest(httptrace.WithClientTrace(ctx, trace), method, path, in)
@@ -104,7 +103,7 @@ func (c *client) send(ctx context.Context, method, path string, in any) (*http.R
 		return nil, err
 	}
 
-	response, err := c.transport.RoundTrip(request)
+	response, err := conn.transport.RoundTrip(request)
 	switch {
 	case err == nil:
 		return response, nil

@@ -99,7 +99,8 @@ func TestFailedWrites(t *testing.T) {
 		"reset":              {abort, store.ReasonBroken, false, ""},
 		"truncated":          {respond(201, `{"metadata":`), store.ReasonBroken, false, ""},
 		"no clock":           {removeDate, store.ReasonBroken, false, "Date header"},
-		"changed on the way": {respond(201, `{"metadata":{"name":"lock-k","resourceVersion":"5"}}`), store.ReasonWriteRefused, false, "changed the Lease"},
+		"changed on the way": {respond(201, `{"metadata":{"name":"lock-k","resourceVersion":"5","annotations":{"locksidecar.io/record":"{}"}}}`), store.ReasonWriteRefused, false, "changed the Lease"},
+		"record removed":     {respond(201, `{"metadata":{"name":"lock-k","resourceVersion":"5"}}`), store.ReasonWriteRefused, true, "removes the annotation"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := create(t.Context(), openBackend(t, serve(t, c.handler)))
@@ -195,7 +196,7 @@ func TestPingSucceedsIfTheClusterForbidsAccessReviews(t *testing.T) {
 			respond(403, `{"message":"User \"x\" cannot create resource \"selfsubjectaccessreviews\""}`)(w, r)
 			return
 		}
-		respond(201, "{}")(w, r)
+		_, _ = io.Copy(w, r.Body)
 	}))
 	if _, err := b.Ping(t.Context()); err != nil {
 		t.Errorf("Ping = %v, want nil", err)
@@ -226,5 +227,21 @@ func TestExpiredCursorIsInvalid(t *testing.T) {
 	b := openBackend(t, serve(t, respond(410, `{"message":"too old"}`)))
 	if _, _, err := b.List(t.Context(), "old"); !errors.Is(err, store.ErrInvalidCursor) {
 		t.Errorf("List = %v, want ErrInvalidCursor", err)
+	}
+}
+
+func TestRemovedRecordIsNotReportedAsAHolder(t *testing.T) {
+	const stripped = `{"metadata":{"name":"lock-k","resourceVersion":"5"},"spec":{"holderIdentity":"locksidecar/web-0","leaseDurationSeconds":31}}`
+	b := openBackend(t, serve(t, respond(200, stripped)))
+	if got, err := b.Load(t.Context(), "k"); err != nil || len(got.Holders) != 1 {
+		t.Fatalf("Load after a manual edit = %+v, %v; want a holder", got, err)
+	}
+
+	_, pingErr := b.Ping(t.Context())
+	_, loadErr := b.Load(t.Context(), "k")
+	for _, err := range []error{pingErr, loadErr} {
+		if !strings.Contains(publicMessage(err), "removes the annotation") {
+			t.Errorf("error = %v, want one that names the admission policy", err)
+		}
 	}
 }

@@ -53,6 +53,11 @@ func (l *lease) record(key store.Key) (record.Record, error) {
 	return record.Decode([]byte(text), key)
 }
 
+func (l *lease) hasRecord() bool {
+	_, ok := l.Metadata.Annotations[recordAnnotation]
+	return ok
+}
+
 // arrivals returns the waiters that have joined since the last Swap.
 func (l *lease) arrivals() (all []record.Arrival) {
 	for name, text := range l.Metadata.Annotations {

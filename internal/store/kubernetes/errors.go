@@ -29,6 +29,13 @@ var (
 		Reason: store.ReasonBroken,
 		Err:    store.Public("the API server's response has no Date header; a proxy must not remove it"),
 	}
+
+	// errRecordRemoved is certain, because a Lease without its record grants nothing.
+	errRecordRemoved = &store.Error{
+		Reason:  store.ReasonWriteRefused,
+		Certain: true,
+		Err:     store.Public("an admission webhook or policy removes the annotation " + recordAnnotation + "; exempt Leases with the label " + lockLabel),
+	}
 	errChangedByWebhook = &store.Error{
 		Reason: store.ReasonWriteRefused,
 		Err:    store.Public("an admission webhook or policy changed the Lease; exempt Leases with the label " + lockLabel),

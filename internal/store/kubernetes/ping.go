@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,15 +26,19 @@ type review struct {
 	at      time.Time
 	denials int64 // client.denials at that time
 	missing []string
+	byName  []string // allowed only for some Leases
 }
 
 // Ping implements [record.Backend]. It creates a Lease in a dry run, which passes
 // authentication and admission control and reads from etcd, but stores nothing.
 func (b *backend) Ping(ctx context.Context) (record.Reading, error) {
 	probe := b.encode(record.Write{New: new(record.Record)}) // no lock has the empty key
-	reading, err := b.client.call(ctx, http.MethodPost, b.leases+"?dryRun=All", probe, new(struct{}))
+	var stored lease
+	reading, err := b.client.call(ctx, http.MethodPost, b.leases+"?dryRun=All", probe, &stored)
 	if errors.Is(err, record.ErrConflict) {
 		err = nil
+	} else if err == nil {
+		err = b.checkRecordIsKept(&stored)
 	}
 	if err != nil && !hasReason(err, store.ReasonAuthFailed) {
 		return reading, err
@@ -76,8 +81,26 @@ func (b *backend) missingVerbs(ctx context.Context) ([]string, error) {
 			result.missing = append(result.missing, verb)
 		}
 	}
+	if len(result.missing) > 0 {
+		result.allowByName(b.verbsOfNamedLeases(ctx))
+	}
 	b.lastReview.Store(result)
 	return result.missing, nil
+}
+
+// allowByName accepts the missing verbs that are among the given ones. RBAC cannot restrict
+// create by name.
+func (r *review) allowByName(verbs []string) {
+	for _, verb := range r.missing {
+		if verb != "create" && (slices.Contains(verbs, verb) || slices.Contains(verbs, "*")) {
+			r.byName = append(r.byName, verb)
+		}
+	}
+	r.missing = slices.DeleteFunc(r.missing, r.allowsOnlyByName)
+}
+
+func (r *review) allowsOnlyByName(verb string) bool {
+	return r != nil && slices.Contains(r.byName, verb)
 }
 
 func (r *review) isCurrent(denials int64) bool {
@@ -105,6 +128,29 @@ func (b *backend) isAllowed(ctx context.Context, verb string) (bool, error) {
 		return true, nil // a cluster may forbid the question; a request then reports its own verb
 	}
 	return answer.Status.Allowed, err
+}
+
+// verbsOfNamedLeases returns the verbs that rules allow through resourceNames. Whether those
+// name the right Leases shows only when a lock is requested.
+func (b *backend) verbsOfNamedLeases(ctx context.Context) (allowed []string) {
+	var answer struct {
+		Status struct {
+			ResourceRules []struct {
+				Verbs         []string `json:"verbs"`
+				Resources     []string `json:"resources"`
+				ResourceNames []string `json:"resourceNames"`
+			} `json:"resourceRules"`
+		} `json:"status"`
+	}
+	question := object{"spec": object{"namespace": b.client.namespace}}
+	_, _ = b.client.call(ctx, http.MethodPost, "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", question, &answer) // then there is no rule
+
+	for _, rule := range answer.Status.ResourceRules {
+		if len(rule.ResourceNames) > 0 && slices.Contains(rule.Resources, "leases") {
+			allowed = append(allowed, rule.Verbs...)
+		}
+	}
+	return allowed
 }
 
 func missingPermissions(namespace string, missing ...string) string {

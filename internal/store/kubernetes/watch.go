@@ -17,6 +17,9 @@ import (
 // minWatchSeconds is half of the longest watch. The range is client-go's, and spreads reconnects.
 const minWatchSeconds = 300
 
+// errWatchNotAllowed saves a request that the server would deny and log. Waiters then poll.
+var errWatchNotAllowed = errors.New("the Role allows watches only of named Leases")
+
 type watchEvent struct {
 	Type   string          `json:"type"`
 	Object json.RawMessage `json:"object"` // a Lease, or a status if the type is ERROR
@@ -25,6 +28,10 @@ type watchEvent struct {
 // Watch implements [record.Backend]. It never resumes from a resourceVersion, so it cannot fail
 // with 410 Gone: each watch starts with the current state of the Leases that match.
 func (b *backend) Watch(ctx context.Context, filter record.Filter, ready func(), changed func(record.Event)) error {
+	if b.lastReview.Load().allowsOnlyByName("watch") && filter.Key == "" {
+		return errWatchNotAllowed
+	}
+
 	query := url.Values{"watch": {"true"}, "timeoutSeconds": {strconv.Itoa(minWatchSeconds + rand.N(minWatchSeconds))}}
 	if filter.Key != "" {
 		query.Set("fieldSelector", "metadata.name="+b.prefix.leaseName(filter.Key))

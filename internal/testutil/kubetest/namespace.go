@@ -82,6 +82,22 @@ func (n *Namespace) Allow(verbs ...string) {
 	}
 }
 
+// AllowOnly restricts all verbs but create and list to one Lease, as client-go's users do.
+func (n *Namespace) AllowOnly(lease string) {
+	n.t.Helper()
+
+	rule := func(verbs ...string) Object {
+		return Object{"apiGroups": []string{"coordination.k8s.io"}, "resources": []string{"leases"}, "verbs": verbs}
+	}
+	named := rule(Verbs...)
+	named["resourceNames"] = []string{lease}
+	n.server.Must(n.t, http.MethodPatch, n.rbacPath("roles/"+Account), Object{"rules": []Object{rule("create", "list"), named}}, nil)
+
+	if !verify.Poll(patience, 10*time.Millisecond, func() bool { return !n.isAllowed("get") }) {
+		n.t.Fatal("the change of the permissions did not take effect")
+	}
+}
+
 func (n *Namespace) isAllowed(verb string) bool {
 	n.t.Helper()
 
