@@ -105,7 +105,7 @@ func (t *table) beginRenewal(c *claim, ttl time.Duration) (renewal store.Renewal
 	if ttl > 0 {
 		now := t.cfg.Now()
 		renewal.TTL = max(ttl, c.minHoldLeft(now))
-		c.StoreUntil = max(c.StoreUntil, now.Add(t.cfg.timeout(c.TTL)+renewal.TTL))
+		c.StoreUntil = max(c.StoreUntil, now.Add(t.cfg.backgroundTimeout(c.remote, c.TTL)+renewal.TTL))
 	}
 	return renewal, true
 }

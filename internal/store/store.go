@@ -115,6 +115,12 @@ type Partitioned interface {
 	Partition() string
 }
 
+// Adaptive is a Claim whose store knows how slow its server is.
+type Adaptive interface {
+	// SuggestedTimeout returns how long a request may need now. It does not block.
+	SuggestedTimeout() time.Duration
+}
+
 // Lingering is a Claim that the store may keep after its TTL has elapsed.
 type Lingering interface {
 	// OutlivesTTL reports whether a release must be retried until the store confirms
@@ -128,7 +134,7 @@ type AcquireResult struct {
 
 	// If the claim does not hold the lock:
 	LockInfo
-	Ahead int // claims ahead of this one in the queue
+	Ahead int // claims ahead of this one in the queue; it can be too high in a long queue
 }
 
 // Renewal describes a Renew request.

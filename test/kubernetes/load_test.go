@@ -67,22 +67,16 @@ func loadCases(t *test) {
 		t.check(t.renew(last))
 	})
 
-	t.run("a key has at most 30 waiting sidecars", func(t *test) {
-		waiter := store.ClaimSpec{Key: "k", Waits: true}
-		t.hold(t.open(process{}), exclusive)
+	t.run("a Lease lists 30 waiting sidecars, and refuses none", func(t *test) {
+		first := t.open(process{})
+		t.hold(first, exclusive)
+		for range 35 {
+			t.check(t.acquireError(t.open(process{}), store.ClaimSpec{Key: "k", Waits: true}))
+		}
 
-		// On a slow machine, the first waiters count as dead before the last has joined.
-		var err error
-		joined := 0
-		for ; joined < 40; joined++ {
-			if err = t.acquireError(t.open(process{}), waiter); err != nil {
-				break
-			}
+		if info, err := first.Inspect(t.context(), "k"); info.QueueLength != 30 {
+			t.Errorf("Inspect = a queue of %d, %v; want 30", info.QueueLength, err)
 		}
-		if joined < 30 {
-			t.Errorf("%d sidecars joined the queue, want 30", joined)
-		}
-		t.wantRefusal(err, "30", "wait")
 	})
 
 	t.run("a sidecar makes at most 10 claims per second", func(t *test) {

@@ -28,9 +28,9 @@ const pingInterval = time.Minute
 // limits protect the control plane. docs/kubernetes-store.md states them.
 var limits = record.Limits{
 	Holders:          100,
-	Waiters:          500,
 	WaitingProcesses: 30,
 	Bytes:            128 << 10, // half of what Kubernetes allows for all annotations
+	DoneRecords:      10_000,
 	Rate:             10,
 	Burst:            100,
 }

@@ -20,10 +20,10 @@ type admission struct {
 	claimsUntil    clock.Instant // when the claims so far are within Limits.Rate
 }
 
-func (a *admission) throttle(now clock.Instant, retryAfter time.Duration) {
+func (a *admission) throttle(now clock.Instant, pause time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.throttledUntil = max(a.throttledUntil, now.Add(min(max(retryAfter, minThrottle), maxThrottle)))
+	a.throttledUntil = max(a.throttledUntil, now.Add(pause))
 }
 
 // pause returns how much longer only renewals and releases may be sent.

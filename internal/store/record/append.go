@@ -28,7 +28,7 @@ func (a *attempt) appendArrivals(st *step) (appended bool, err error) {
 		return false, nil
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), appendTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), max(appendTimeout, a.suggestedTimeout()/2))
 	defer cancel()
 	got, err := a.call(a.k, func() (Snapshot, error) { return appender.Append(ctx, a.k.key, arrivals) })
 	if store.IsCertain(err) || errors.Is(err, ErrConflict) {

@@ -18,7 +18,7 @@ type Backend interface {
 
 	// Swap replaces w.Old, or creates the record if w.Old has version 0. It fails with
 	// ErrConflict if the record was changed or deleted since, even if it was created again.
-	// The error can also be a [*GuardedError].
+	// The error can also be a [*ConflictError] or a [*GuardedError].
 	Swap(ctx context.Context, w Write) (Snapshot, error)
 
 	// Delete removes a record under the same condition as Swap. It must fail if a
@@ -120,6 +120,14 @@ type Event struct {
 // ErrConflict means that a write had no effect, because the record had changed.
 var ErrConflict = errors.New("the record has changed")
 
+// ConflictError is an [ErrConflict] from a backend that has read the record in the same request.
+type ConflictError struct {
+	Current Snapshot // as from Load, and newer than Write.Old
+}
+
+func (*ConflictError) Error() string { return ErrConflict.Error() }
+func (*ConflictError) Unwrap() error { return ErrConflict }
+
 // GuardedError means that a write had no effect, because open transactions guard some of
 // Write.Unguarded. A backend must not wait for those transactions.
 type GuardedError struct {
@@ -137,6 +145,10 @@ func Throttled(retryAfter time.Duration) error {
 }
 
 type throttledError struct{ retryAfter time.Duration }
+
+func (e throttledError) pause() time.Duration {
+	return min(max(e.retryAfter, minThrottle), maxThrottle)
+}
 
 func (throttledError) Error() string           { return "the server is throttling this sidecar" }
 func (e throttledError) PublicMessage() string { return e.Error() }

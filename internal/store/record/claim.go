@@ -31,6 +31,9 @@ func (s *Store) Claim(spec store.ClaimSpec) store.Claim {
 
 func (c *claim) Token() store.Token { return c.spec.Token }
 
+// SuggestedTimeout implements [store.Adaptive].
+func (c *claim) SuggestedTimeout() time.Duration { return c.s.suggestedTimeout() }
+
 func (c *claim) Acquire(ctx context.Context, minFence store.Fence) (store.AcquireResult, error) {
 	if err := c.checkLimits(); err != nil {
 		return store.AcquireResult{}, err
@@ -39,10 +42,14 @@ func (c *claim) Acquire(ctx context.Context, minFence store.Fence) (store.Acquir
 	ticket := c.ticket.Load()
 	r := c.acquireRequest(ticket)
 	c.setWaiting(true)
+
+	var given int64
+	r.succeeded = func() { c.setTicketLocked(given) }
 	got, err := do(ctx, c.s, c.spec.Key, r, func(st *step) (acquired, error) {
 		got, err := st.acquire(c.spec, ticket, minFence)
 		r.urgent = (ticket != 0 || r.appended) && got.Ahead == 0 // it accepts an offer, or is next
 		r.settles = got.Fence > 0
+		given = got.ticket
 		return got, err
 	})
 
@@ -102,15 +109,18 @@ func (c *claim) Release(ctx context.Context, minHold time.Duration) (store.Relea
 		minFence = c.spec.MinFence()
 	}
 
-	r := &request{essential: true, settles: true, adopted: c.adopted}
+	token := c.spec.Token.Reveal()
+	r := &request{essential: true, settles: true, adopted: c.adopted, leaves: token}
 	if minHold > 0 {
 		r.maxClockAge = minClockAge // an imprecise reading would lengthen the hold
 	}
-	token := c.spec.Token.Reveal()
 	result, err := do(ctx, c.s, c.spec.Key, r, func(st *step) (store.ReleaseResult, error) {
 		r.urgent = st.find(token) != nil
 		return st.release(token, minHold, minFence)
 	})
+	if err == nil && minHold > 0 {
+		c.s.countMinHold(minHold)
+	}
 	return result, lostIfUnreadable(err)
 }
 
@@ -131,9 +141,17 @@ func (c *claim) setWaiting(waiting bool) {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	k := c.s.keyLocked(c.spec.Key)
-	if waiting {
-		k.waiters[c.spec.Token.Reveal()] = c.spec
-	} else {
-		delete(k.waiters, c.spec.Token.Reveal())
+	token := c.spec.Token.Reveal()
+	if !waiting {
+		delete(k.waiters, token)
+	} else if k.waiters[token] == nil {
+		k.waiters[token] = &localWaiter{spec: c.spec}
+	}
+}
+
+// setTicketLocked lets any later write of this process list the claim, unless it has left.
+func (c *claim) setTicketLocked(ticket int64) {
+	if w := c.s.keyLocked(c.spec.Key).waiters[c.spec.Token.Reveal()]; w != nil {
+		w.ticket = ticket
 	}
 }

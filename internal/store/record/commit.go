@@ -95,7 +95,22 @@ func (a *attempt) commit() error {
 			return err
 		}
 	}
+	err := a.applyAndWrite(ctx)
+
+	// A conflict that returns the current record saves the read.
+	if conflict, ok := errors.AsType[*ConflictError](err); ok && !a.loaded {
+		a.base = conflict.Current
+		a.loaded = true
+		return a.applyAndWrite(ctx)
+	}
+	return err
+}
+
+func (a *attempt) applyAndWrite(ctx context.Context) error {
 	st := a.apply()
+	if a.mustPostpone(st) {
+		return a.postpone()
+	}
 
 	// New waiters join a contended queue without a swap.
 	if appended, err := a.appendArrivals(st); err != nil {
@@ -122,7 +137,7 @@ func (a *attempt) useCache() bool {
 }
 
 func (a *attempt) load(ctx context.Context) error {
-	got, err := a.call(a.k, func() (Snapshot, error) { return a.cfg.Backend.Load(ctx, a.k.key) })
+	got, err := a.timedCall(a.k, func() (Snapshot, error) { return a.cfg.Backend.Load(ctx, a.k.key) })
 	if err != nil {
 		return err
 	}
@@ -150,10 +165,12 @@ func (a *attempt) apply() *step {
 		limits:  a.cfg.Limits,
 		guards:  a.cfg.Guards,
 		guarded: a.guarded,
+
+		notifiesAll: !a.cfg.SendsNotifications,
 	}
 	st.time.ages = a.k.ages(now)
 
-	st.expire()
+	st.begin()
 	a.batch = slices.DeleteFunc(a.batch, (*request).abandoned)
 	for _, r := range a.batch {
 		r.apply(st)
@@ -173,7 +190,7 @@ func (a *attempt) beginWrite(st *step) (writes bool, err error) {
 		return false, errNeedsLoad
 	}
 
-	settles := a.batch.any(func(r *request) bool { return r.settles && (a.k.unsettled || r.adopted) })
+	settles := a.batch.any(func(r *request) bool { return r.needsWrite(a.k) })
 	changes := !st.sameState(&a.base.Record) && !a.batch.all(func(r *request) bool { return r.readOnly })
 	switch {
 	case !settles && !changes && (a.loaded || a.batch.all(a.acceptsCacheLocked)):
@@ -191,7 +208,8 @@ func (a *attempt) beginWrite(st *step) (writes bool, err error) {
 func (a *attempt) acceptsCacheLocked(r *request) bool {
 	switch r.cache {
 	case cacheIfNotified:
-		return a.k.isCurrent(a.following, a.started)
+		notified := slices.Contains(a.base.Notify, a.process)
+		return a.k.isCurrent(a.following, a.started) && (notified || a.started.Sub(a.k.cachedAt) < maxPolledCacheAge)
 	case cacheIfWatched:
 		return a.k.watches > 0 && a.k.isCurrent(a.k.watchedSince, a.started)
 	default:
@@ -200,7 +218,11 @@ func (a *attempt) acceptsCacheLocked(r *request) bool {
 }
 
 // expectsConflictLocked reports whether other processes write the record unnoticed by this one.
+// An urgent request tries anyway, because waiters rarely write while the holder stays the same.
 func (a *attempt) expectsConflictLocked() bool {
+	if a.batch.any(func(r *request) bool { return r.urgent }) {
+		return false
+	}
 	notified := slices.Contains(a.base.Notify, a.process) && a.k.isCurrent(a.following, a.started)
 	return len(a.base.Queue) > 0 && !notified
 }
@@ -209,7 +231,7 @@ func (a *attempt) write(ctx context.Context, st *step) error {
 	// A record that nobody could read again must not be written.
 	err := st.Validate()
 	if err == nil {
-		_, err = a.call(a.k, func() (Snapshot, error) { return a.cfg.Backend.Swap(ctx, st.write(a.base, &a.cfg)) })
+		_, err = a.timedCall(a.k, func() (Snapshot, error) { return a.cfg.Backend.Swap(ctx, st.write(a.base, &a.cfg)) })
 	}
 	a.endWrite(st, err)
 	if err != nil {
@@ -267,7 +289,7 @@ func (a *attempt) conclude(err error) *attempt {
 	switch {
 	case errors.Is(err, ErrConflict):
 		a.backOffLocked()
-	case errors.Is(err, errNeedsLoad), isGuarded:
+	case errors.Is(err, errNeedsLoad), errors.Is(err, errPostponed), isGuarded:
 	default:
 		for _, r := range a.batch {
 			r.finish(err)
@@ -290,39 +312,4 @@ func (a *attempt) backOffLocked() {
 			r.delay(now, max(now.Sub(a.started), time.Millisecond), maxBackoff)
 		}
 	}
-}
-
-// call sends a request to the backend, and caches the record that it returns.
-func (s *Store) call(k *keyState, send func() (Snapshot, error)) (Snapshot, error) {
-	s.mu.Lock()
-	events := k.events
-	s.mu.Unlock()
-
-	sent := s.cfg.Now()
-	got, err := send()
-	if err == nil {
-		s.readClock(got.Clock, sent)
-		err = got.Validate()
-	}
-	if err != nil {
-		s.noteFailure(err)
-		return got, err
-	}
-
-	s.announce(k.key, s.cacheResponse(k, got, sent, events))
-	return got, nil
-}
-
-// cacheResponse caches a record, unless a notification has overtaken it. events is k.events from
-// before the request. It returns the waiters that must now poll.
-func (s *Store) cacheResponse(k *keyState, got Snapshot, sent clock.Instant, events int) []store.Token {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	if k.events == events {
-		k.newest = got.Version // lower than before if the record was deleted or restored
-	} else if got.Version <= k.cached.Version {
-		return nil
-	}
-	return k.cache(got, sent, s.cfg.Now(), s.process)
 }

@@ -87,9 +87,12 @@ func (p present) minHold(length time.Duration) Deadline {
 }
 
 // left returns the time after which this process treats the period as over, or 0.
-func (p present) left(d Deadline) time.Duration {
+func (p present) left(d Deadline) time.Duration { return p.leftAfter(d, 0) }
+
+// leftAfter is like left, for a period that is longer by extra.
+func (p present) leftAfter(d Deadline, extra time.Duration) time.Duration {
 	byObservation := d.For - p.ages[d].Microseconds()
-	return time.Duration(max(0, min(byObservation, p.leftByClocks(d)))) * time.Microsecond
+	return time.Duration(max(0, min(byObservation, p.leftByClocks(d))+extra.Microseconds())) * time.Microsecond
 }
 
 func (p present) leftByClocks(d Deadline) int64 {

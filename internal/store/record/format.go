@@ -18,6 +18,7 @@ const FormatVersion = 1
 const (
 	maxLength      = 1 << 52 // microseconds; over a century
 	maxTime        = 1 << 61
+	maxUnlisted    = 1 << 24
 	maxProcessName = 32
 )
 
@@ -101,6 +102,11 @@ func (r *Record) invalidPart() string {
 	for process, until := range r.Alive {
 		if !validProcess(process) || !until.valid() {
 			return "process"
+		}
+	}
+	for _, count := range r.Unlisted {
+		if count < 0 || count > maxUnlisted {
+			return "number of waiters"
 		}
 	}
 	return ""

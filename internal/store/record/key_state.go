@@ -13,6 +13,10 @@ const (
 	// maxCacheAge bounds the delay that a lost notification can cause.
 	maxCacheAge = 10 * time.Second
 
+	// maxPolledCacheAge applies to a waiting process that is not notified. Every second one of
+	// its polls reads the record.
+	maxPolledCacheAge = 2500 * time.Millisecond
+
 	// Beyond minCachedKeys, the state of unused keys is dropped. If a key has a holder, it is
 	// kept for heldKeyRetention.
 	minCachedKeys    = 1024
@@ -30,7 +34,7 @@ type keyState struct {
 	events   int           // counts the notifications
 
 	seen    map[Deadline]clock.Instant // when each holder's deadline first arrived
-	waiters map[string]store.ClaimSpec // by token
+	waiters map[string]*localWaiter    // by token
 
 	watches      int           // connected watches of the key
 	watchedSince clock.Instant // when the latest of them connected
@@ -52,7 +56,7 @@ func (s *Store) keyLocked(key store.Key) *keyState {
 		k = &keyState{
 			key:     key,
 			cached:  Snapshot{Record: Record{Key: key}},
-			waiters: make(map[string]store.ClaimSpec),
+			waiters: make(map[string]*localWaiter),
 			wake:    make(chan struct{}, 1),
 		}
 		s.keys[key] = k
@@ -88,14 +92,17 @@ func (k *keyState) cache(got Snapshot, sent, now clock.Instant, process string) 
 
 		switch {
 		case h.Ended == store.LockMinHold && !known:
-			for _, spec := range k.waiters {
-				wake = append(wake, spec.Token)
+			for _, w := range k.waiters {
+				wake = append(wake, w.spec.Token)
 			}
 		case h.Process != process:
 		case !h.Offer:
 			delete(k.waiters, h.Token)
 		case !slices.Contains(k.cached.Holders, h):
 			wake = append(wake, store.TokenFromStore(h.Token))
+			if w := k.waiters[h.Token]; w != nil {
+				w.ticket = 0 // if it misses the offer, only its own poll lists it again
+			}
 		}
 	}
 

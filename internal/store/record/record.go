@@ -24,6 +24,9 @@ type Record struct {
 	Queue []Waiter            `json:"queue,omitempty"`
 	Alive map[string]Deadline `json:"alive,omitempty"` // by process; afterwards its waiters are skipped
 
+	// Unlisted counts each process's further waiters. It is only reported, and 0.4.0 drops it.
+	Unlisted map[string]int `json:"unlisted,omitempty"`
+
 	Notify  []string `json:"notify,omitempty"` // the processes that must hear of this write
 	Watched Deadline `json:"watched,omitzero"` // until when a process watches the key
 }
@@ -85,14 +88,20 @@ func (r *Record) clone() *Record {
 	c.Former = slices.Clone(r.Former)
 	c.Queue = slices.Clone(r.Queue)
 	c.Alive = maps.Clone(r.Alive)
+	c.Unlisted = maps.Clone(r.Unlisted)
 	return &c
 }
 
 // sameState reports whether a write of other would change nothing that matters.
 func (r *Record) sameState(other *Record) bool {
+	return r.sameGrants(other) && slices.Equal(r.Queue, other.Queue) &&
+		maps.Equal(r.Alive, other.Alive) && maps.Equal(r.Unlisted, other.Unlisted)
+}
+
+// sameGrants is like sameState, but ignores the waiters.
+func (r *Record) sameGrants(other *Record) bool {
 	return r.Fence == other.Fence && r.Released == other.Released && r.Watched == other.Watched &&
-		slices.Equal(r.Holders, other.Holders) && slices.Equal(r.Former, other.Former) &&
-		slices.Equal(r.Queue, other.Queue) && maps.Equal(r.Alive, other.Alive)
+		slices.Equal(r.Holders, other.Holders) && slices.Equal(r.Former, other.Former)
 }
 
 // find returns the holder that the token can renew or release, or nil.
@@ -121,6 +130,13 @@ func (r *Record) setAlive(process string, until Deadline) {
 		r.Alive = make(map[string]Deadline)
 	}
 	r.Alive[process] = until
+}
+
+func (r *Record) setUnlisted(process string, count int) {
+	if r.Unlisted == nil {
+		r.Unlisted = make(map[string]int)
+	}
+	r.Unlisted[process] = count
 }
 
 // hasEnded reports whether a claim was released or broken, so that it cannot hold again.

@@ -29,12 +29,14 @@ type request struct {
 	maxClockAge time.Duration // of the reading that it needs; 0 for any
 
 	joins    string // the token of a claim that may join the queue
-	appended bool   // it may have done so through Appender
+	leaves   string // the token of a claim that may leave it
+	appended bool   // it may have joined through Appender
 	sent     bool   // it is part of a write that may take effect
 
-	ctx   context.Context
-	apply func(*step) // runs once per attempt
-	done  chan error
+	ctx       context.Context
+	apply     func(*step) // runs once per attempt
+	succeeded func()      // optional; runs before any later attempt
+	done      chan error
 	*backoff
 }
 
@@ -111,6 +113,9 @@ func (s *Store) timeoutError(r *request) error {
 
 func (r *request) mayTakeEffect() bool { return r.sent || r.appended }
 
+// needsWrite reports whether only a write can answer the request, even if nothing changes.
+func (r *request) needsWrite(k *keyState) bool { return r.settles && (k.unsettled || r.adopted) }
+
 func (r *request) abandoned() bool { return r.ctx.Err() != nil }
 
 // finish delivers the outcome. Whether a failure is certain depends on the request, not on the
@@ -121,6 +126,9 @@ func (r *request) finish(err error) {
 	}
 	if err == nil {
 		*r.backoff = backoff{}
+	}
+	if err == nil && r.succeeded != nil {
+		r.succeeded()
 	}
 	r.done <- err
 }

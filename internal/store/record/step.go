@@ -1,7 +1,6 @@
 package record
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -11,14 +10,16 @@ import (
 // watchTimeout is how long a key counts as watched after a process has said so.
 const watchTimeout = time.Minute
 
-// step applies requests to a record: first expire, then the requests, then finish. Its methods
+// step applies requests to a record: first begin, then the requests, then finish. Its methods
 // perform no I/O and read no clock.
 type step struct {
 	*Record
 	time    present
 	process string
-	local   map[string]store.ClaimSpec // this process's waiters, by token
+	local   map[string]*localWaiter // by token
 	limits  Limits
+
+	notifiesAll bool // the opposite of Config.SendsNotifications
 
 	guards  bool          // Config.Guards
 	guarded []store.Fence // the former holders that are known to be guarded
@@ -27,27 +28,21 @@ type step struct {
 	minHoldBegan bool
 }
 
-// expire removes what has run out.
-func (s *step) expire() {
-	s.removeHolders(func(h Holder) bool {
-		expired := h.Until.For != Forever && s.time.left(h.Until) == 0
-		if _, waits := s.Alive[h.Process]; expired && h.Offer && waits {
-			s.Alive[h.Process] = Deadline{End: s.time.now()} // skipped until it polls again
-		}
-		return expired
-	})
+// begin adds this process's waiters, and removes what has run out.
+func (s *step) begin() {
 	s.Queue = slices.DeleteFunc(s.Queue, func(w Waiter) bool {
 		return s.time.now() > s.Alive[w.Process].End+deadWaiterRetention.Microseconds()
 	})
+	s.addLocalWaiters()
+
+	s.removeHolders(func(h Holder) bool { return !h.Offer && h.Until.For != Forever && s.time.left(h.Until) == 0 })
+	s.withdrawMissedOffers()
 }
 
 // finish prepares the record for a write.
 func (s *step) finish() {
-	waiting := make(map[string]bool)
-	for _, w := range s.Queue {
-		waiting[w.Process] = true
-	}
-	maps.DeleteFunc(s.Alive, func(process string, _ Deadline) bool { return !waiting[process] })
+	s.removeLaterWaiters()
+	s.forgetUnlistedProcesses()
 
 	s.Notify = s.processesToNotify()
 	s.Seq++
@@ -55,14 +50,14 @@ func (s *step) finish() {
 	s.Writer = s.process
 }
 
-// processesToNotify returns only the processes that act next, so that a write has few readers.
+// processesToNotify returns the processes that act next. It adds the other waiting processes if
+// a notification delivers the record, which saves them their polls.
 func (s *step) processesToNotify() []string {
-	var processes []string
-	for _, w := range s.Queue {
-		// A minimum hold can be the record of a finished run, which ends every wait.
-		if s.isAlive(w) && (len(processes) == 0 || s.minHoldBegan) {
-			processes = append(processes, w.Process)
-		}
+	processes := s.waitingProcesses()
+
+	// A minimum hold can be the record of a finished run, which ends every wait.
+	if !s.notifiesAll && !s.minHoldBegan {
+		processes = processes[:min(len(processes), 1)]
 	}
 	for _, h := range s.Holders {
 		handsOver := h.Limit == store.Exclusive && len(s.Queue) > 0

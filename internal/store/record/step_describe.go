@@ -41,7 +41,7 @@ func (s *step) describe(h Holder) store.Grant {
 
 // info implements [store.Store.Inspect].
 func (s *step) info() store.LockInfo {
-	info := store.LockInfo{State: store.LockFree, QueueLength: len(s.Queue)}
+	info := store.LockInfo{State: store.LockFree, QueueLength: s.countWaiters(s.Queue)}
 	occupants := s.occupants()
 	if len(occupants) == 0 {
 		return info

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -51,7 +52,6 @@ func (s *step) admit(spec store.ClaimSpec, ticket int64) error {
 		s.enqueue(me)
 	}
 
-	s.heartbeat()
 	s.serveQueue()
 	if !spec.Waits && len(s.Queue) == 0 && s.admits(spec.Limit) {
 		s.offer(me)
@@ -62,8 +62,9 @@ func (s *step) admit(spec store.ClaimSpec, ticket int64) error {
 func (s *step) refusal(token string) acquired {
 	result := acquired{AcquireResult: store.AcquireResult{LockInfo: s.info()}}
 	if i := s.position(token); i >= 0 {
-		result.Ahead = i
+		result.Ahead = s.countWaiters(s.Queue[:i])
 		result.ticket = s.Queue[i].Ticket
+		result.ExpiresIn = cmp.Or(s.untilWithdrawal(), result.ExpiresIn)
 	}
 	return result
 }
@@ -71,13 +72,23 @@ func (s *step) refusal(token string) acquired {
 // accept turns an offer into a grant, or extends a grant.
 func (s *step) accept(h *Holder, spec store.ClaimSpec, minFence store.Fence) {
 	if h.Fence == 0 {
-		s.Fence = max(s.Fence+1, store.Fence(s.time.now()), minFence)
+		s.Fence = max(s.nextFence(), minFence)
 		h.Fence = s.Fence
 		h.Process = s.process
 		h.Since = s.time.now()
 		h.Note = spec.Note
 	}
 	s.extend(h, spec.TTL)
+}
+
+// nextFence follows the store's clock. A new record starts from the later of two clocks, because
+// the previous record was deleted only after both had passed its last token.
+func (s *step) nextFence() store.Fence {
+	now := s.time.now()
+	if s.Fence == 0 && !s.time.hasOneClock() {
+		now = max(now, s.time.wall)
+	}
+	return max(s.Fence+1, store.Fence(now))
 }
 
 // extend restarts a grant's period. It never shortens an earlier promise.
@@ -110,10 +121,10 @@ func (s *step) release(token string, minHold time.Duration, minFence store.Fence
 
 	// A departing waiter, too, may have blocked the waiters behind it.
 	for _, next := range s.serveQueue() {
-		if spec, isLocal := s.local[next.Token]; isLocal {
+		if local := s.local[next.Token]; local != nil {
 			h := s.find(next.Token)
-			s.accept(h, spec, minFence)
-			return store.ReleaseResult{Next: spec.Token, Fence: h.Fence}, err
+			s.accept(h, local.spec, minFence)
+			return store.ReleaseResult{Next: local.spec.Token, Fence: h.Fence}, err
 		}
 	}
 	return store.ReleaseResult{}, err

@@ -16,10 +16,6 @@ func (s *step) checkLimits(spec store.ClaimSpec) error {
 		return tooManyHolders(limits.Holders)
 	case !hasRoom && !spec.Waits:
 		return nil // it will not enter the record
-	case spec.Waits && reaches(len(s.Queue), limits.Waiters):
-		return limitError("this store allows at most %d waiters per lock", limits.Waiters)
-	case spec.Waits && reaches(s.otherWaitingProcesses(), limits.WaitingProcesses):
-		return limitError("this store allows at most %d waiting sidecars per lock", limits.WaitingProcesses)
 	case limits.Bytes > 0 && len(Encode(s.Record)) >= limits.Bytes:
 		return limitError("this store allows at most %d bytes for the holders and waiters of a lock", limits.Bytes)
 	}
@@ -27,20 +23,6 @@ func (s *step) checkLimits(spec store.ClaimSpec) error {
 }
 
 func (s *step) hasMaxHolders() bool { return reaches(len(s.Holders), s.limits.Holders) }
-
-// otherWaitingProcesses counts the live processes in the queue, unless this one is among them.
-func (s *step) otherWaitingProcesses() int {
-	processes := make(map[string]bool)
-	for _, w := range s.Queue {
-		if w.Process == s.process {
-			return 0
-		}
-		if s.isAlive(w) {
-			processes[w.Process] = true
-		}
-	}
-	return len(processes)
-}
 
 func reaches(count, limit int) bool { return limit > 0 && count >= limit }
 

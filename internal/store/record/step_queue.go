@@ -6,17 +6,8 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
-const (
-	offerTimeout = 2 * time.Second
-
-	// A waiting process proves that it is alive by writing. The further back it is, the less
-	// often it does so, which keeps the write rate of a long queue nearly constant.
-	firstProcessTimeout = 5 * time.Second
-	processTimeoutStep  = 30 * time.Second
-	maxProcessTimeout   = 10 * time.Minute
-
-	deadWaiterRetention = 5 * time.Minute
-)
+// deadWaiterRetention is how long the waiters of a silent process keep their place.
+const deadWaiterRetention = 5 * time.Minute
 
 // enqueue adds a waiter to the queue, at its end unless the waiter has a ticket.
 func (s *step) enqueue(w Waiter) {
@@ -29,19 +20,23 @@ func (s *step) enqueue(w Waiter) {
 	s.insert(w)
 }
 
-// heartbeat extends the life of this process's waiters when half of it is over.
-func (s *step) heartbeat() {
-	ahead := make(map[string]bool)
+// waitingProcesses returns the live processes in the order of their first waiters.
+func (s *step) waitingProcesses() (processes []string) {
+	seen := make(map[string]bool)
 	for _, w := range s.Queue {
-		if w.Process == s.process {
-			timeout := min(firstProcessTimeout+time.Duration(len(ahead))*processTimeoutStep, maxProcessTimeout)
-			if s.time.left(s.Alive[s.process]) < timeout/2 {
-				s.setAlive(s.process, s.time.timeout(timeout))
-			}
-			return
+		if !seen[w.Process] && s.isAlive(w) {
+			processes = append(processes, w.Process)
 		}
-		if s.isAlive(w) {
-			ahead[w.Process] = true
+		seen[w.Process] = true
+	}
+	return processes
+}
+
+// skip treats processes as dead until they write again.
+func (s *step) skip(processes ...string) {
+	for _, process := range processes {
+		if _, waits := s.Alive[process]; waits {
+			s.Alive[process] = Deadline{End: s.time.now()}
 		}
 	}
 }
@@ -65,18 +60,6 @@ func (s *step) serveQueue() (offered []Waiter) {
 		s.Queue = s.Queue[1:]
 	}
 	return offered
-}
-
-// offer makes a waiter a holder, for as long as it may take to accept.
-func (s *step) offer(w Waiter) {
-	s.dropUnguarded()
-	s.Holders = append(s.Holders, Holder{
-		Token:   w.Token,
-		Process: w.Process,
-		Limit:   w.Limit,
-		Until:   s.time.timeout(offerTimeout),
-		Offer:   true,
-	})
 }
 
 // admits reports whether the lock has room for a claim with the given limit.

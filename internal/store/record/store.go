@@ -21,8 +21,10 @@ type Store struct {
 	process string // identifies this Store in records
 
 	clock     storeClock
+	latency   latency
 	admission admission
 	cleaner   cleaner
+	minHolds  minHoldRate
 
 	hasWaiters chan struct{} // closed when the first claim has to wait
 	firstWait  func()        // closes hasWaiters
@@ -129,7 +131,7 @@ func (s *Store) Ping(ctx context.Context) error {
 // noteFailure obeys a server that throttles. After any other failure, the next Ping is sent.
 func (s *Store) noteFailure(err error) {
 	if throttling, ok := errors.AsType[throttledError](err); ok {
-		s.admission.throttle(s.cfg.Now(), throttling.retryAfter)
+		s.admission.throttle(s.cfg.Now(), throttling.pause())
 		return
 	}
 

@@ -81,6 +81,9 @@ func (b *Backend) Swap(_ context.Context, w record.Write) (record.Snapshot, erro
 	defer b.mu.Unlock()
 
 	key := w.Old.Key
+	if current, err := b.readLocked(key); err == nil && b.SendsNotifications && current.Version > w.Old.Version {
+		return record.Snapshot{}, &record.ConflictError{Current: current}
+	}
 	if err := b.checkLocked(w.Old, w.Unguarded); err != nil {
 		return record.Snapshot{}, err
 	}

@@ -160,7 +160,7 @@ var queueCases = []testCase{
 			t.wantRefused(c)
 		}
 		t.release(holder, 0, nil)
-		t.wantGranted(c)
+		t.eventually("the live waiter's grant", func() bool { return t.acquire(c).Fence > 0 })
 		if n := t.inspect(key).QueueLength; n > 1 {
 			t.Errorf("QueueLength = %d, want at most 1", n)
 		}
@@ -280,7 +280,7 @@ var queueCases = []testCase{
 		queue := []store.Claim{t.newWaiter(1), t.newWaiter(2), t.newWaiter(0)}
 
 		t.Wipe()
-		t.newHolder(0)
+		t.Put(key, "another program's lock", longTTL) // a process could serve its own waiter instead of a new claim
 		for _, c := range slices.Backward(queue) {
 			if s := t.wantRefused(c); s.Ahead != 0 {
 				t.Errorf("Ahead = %d, want 0", s.Ahead)
