@@ -66,11 +66,11 @@ func (b *backend) queueRead(batch *pgx.Batch, c *call) {
 }
 
 func (b *backend) queueOnlyWrite(batch *pgx.Batch, c *call) {
-	batch.Queue(`SELECT ` + genericPlansSQL + `, ` + lockTimeoutSQL)
+	batch.Queue(`SELECT ` + genericPlansSQL + `, ` + useIndexesSQL + `, ` + lockTimeoutSQL)
 
 	w := c.change
 	query := batch.Queue(b.statements.swap, b.prefix, c.key, w.old.Version, w.data, w.keepUntil, w.currentTokens, w.expiries, w.endedTokens, w.channels)
-	query.QueryRow(func(result pgx.Row) error { return result.Scan(&c.now, &c.version, &c.guarded) })
+	query.QueryRow(func(result pgx.Row) error { return c.scanWrite(result) })
 }
 
 // queueWrites sorts the writes, so that two batches that create the same keys cannot deadlock.
@@ -93,12 +93,16 @@ func (b *backend) queueWrites(batch *pgx.Batch, writes []*call) {
 			if !rows.Next() {
 				return cmp.Or(rows.Err(), pgx.ErrNoRows)
 			}
-			if err := rows.Scan(&c.now, &c.version, &c.guarded); err != nil {
+			if err := c.scanWrite(rows); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+func (c *call) scanWrite(result pgx.Row) error {
+	return result.Scan(&c.now, &c.version, &c.guarded, &c.newerVersion, &c.data)
 }
 
 func column[T any](writes []*call, value func(*change) T) (values []T) {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"testing"
 	"time"
@@ -67,6 +68,28 @@ func TestConcurrentRequestsShareRoundTrips(t *testing.T) {
 				execute(t, application, "SELECT locksidecar.check($1, $2, $3)", string(g.key), int64(g.fence), c.KeyPrefix)
 			}
 		})
+	}
+}
+
+func TestKeyThatAnotherSidecarUsedCostsOneMoreRoundTrip(t *testing.T) {
+	t.Parallel()
+	server := postgrestest.Start(t)
+	link := startLink(t, server.Addr())
+	c := newConfig(postgrestest.URL(server.Addr()))
+	other := open(t, c)
+	c.URL = fixed(postgrestest.URL(link.Addr()))
+	p := open(t, c)
+
+	// Earlier cycles also prepare statements, and run the first cleanup.
+	fewest := math.MaxInt
+	for range 20 {
+		other.acquire(store.ClaimSpec{}).release(0)
+		link.TakeRequests()
+		p.acquire(store.ClaimSpec{}).release(0)
+		fewest = min(fewest, link.TakeRequests())
+	}
+	if fewest != 3 {
+		t.Errorf("round trips of a cycle = %d, want 3", fewest)
 	}
 }
 

@@ -26,11 +26,12 @@ type call struct {
 	change *change // nil for a read
 
 	// The response. It must not be used after a failure.
-	now     int64
-	version int64 // 0 if there is no record, or if the change was refused
-	data    []byte
-	guarded []int64
-	wasRead bool // a read has succeeded, whatever happens to the writes of its batch
+	now          int64
+	version      int64  // 0 if there is no record, or if the change was refused
+	data         []byte // of the record that was read, or that has newerVersion
+	newerVersion int64  // of the record with which the change has conflicted, if that is known
+	guarded      []int64
+	wasRead      bool // a read has succeeded, whatever happens to the writes of its batch
 
 	ctx  context.Context
 	done chan *store.Error

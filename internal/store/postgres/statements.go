@@ -16,18 +16,27 @@ type statements struct {
 	load, swap, swapAll, list, listUnused, ping, probe string
 }
 
+// joinNewerSQL adds the record with which a write has conflicted, which saves a round trip.
+// The statement's snapshot has only committed data. LIMIT makes a successful write skip the lookup.
+func joinNewerSQL(key, version string) string {
+	return `LEFT JOIN LATERAL (
+		SELECT r.version, r.record FROM {{schema}}.lock_records AS r
+		WHERE new_version IS NULL AND NOT ` + readOnlySQL + ` AND r.prefix = $1 AND r.key = ` + key + ` AND r.version > ` + version + `
+		LIMIT 1) AS newer ON true`
+}
+
 func newStatements(s schema) statements {
 	return statements{
 		load: s.expand(`SELECT ` + readOnlySQL + `, ` + clockSQL + `, coalesce(version, 0), record
 			FROM (SELECT) AS one LEFT JOIN {{schema}}.lock_records ON prefix = $1 AND key = $2`),
 
-		swap: s.expand(`SELECT ` + clockSQL + `, coalesce(new_version, 0), guarded_tokens
-			FROM {{schema}}.lock_swap($1, $2, $3, $4, $5, $6, $7, $8, $9)`),
+		swap: s.expand(`SELECT ` + clockSQL + `, coalesce(new_version, 0), guarded_tokens, coalesce(newer.version, 0), newer.record
+			FROM {{schema}}.lock_swap($1, $2, $3, $4, $5, $6, $7, $8, $9) ` + joinNewerSQL("$2", "$3")),
 
 		// A row that another transaction has locked must not delay the other writes. It gets
 		// the version -1, which is a conflict. That applies to the record, and to the grants
 		// whose expiry the write changes. A guard does not conflict with FOR NO KEY UPDATE.
-		swapAll: s.expand(`SELECT ` + clockSQL + `, coalesce(new_version, 0), guarded_tokens
+		swapAll: s.expand(`SELECT ` + clockSQL + `, coalesce(new_version, 0), guarded_tokens, coalesce(newer.version, 0), newer.record
 			FROM unnest($2::text[], $3::bigint[], $4::text[], $5::timestamptz[], $6::text[], $7::text[], $8::text[], $9::text[])
 				WITH ORDINALITY AS w (key, version, record, keep_until, current_tokens, expiries, ended_tokens, channels, n),
 			{{schema}}.lock_swap($1, w.key,
@@ -46,6 +55,7 @@ func newStatements(s schema) statements {
 					ELSE w.version
 				END,
 				w.record, w.keep_until, w.current_tokens::bigint[], w.expiries::timestamptz[], w.ended_tokens::bigint[], w.channels::text[])
+			` + joinNewerSQL("w.key", "w.version") + `
 			ORDER BY w.n`),
 
 		list: s.expand(`SELECT ` + readOnlySQL + `, key, version, record FROM {{schema}}.lock_records

@@ -79,11 +79,21 @@ func (b *backend) apply(ctx context.Context, c change) (version int64, clock rec
 	case len(write.guarded) > 0:
 		return 0, clock, c.guardedError(write.guarded)
 	case write.version == 0:
-		return 0, clock, record.ErrConflict
+		return 0, clock, write.conflict()
 	}
 
 	b.writable.Store(true)
 	return write.version, reading(write.now), nil
+}
+
+// conflict returns the error of a change that met another version of its record.
+func (c *call) conflict() error {
+	current, err := row{c.key, c.newerVersion, c.data}.decode()
+	if err != nil || c.newerVersion == 0 {
+		return record.ErrConflict
+	}
+	current.Clock = reading(c.now)
+	return &record.ConflictError{Current: current}
 }
 
 // guardedError describes the refusal of a change. lock_swap protects every stored grant, even
