@@ -1,10 +1,7 @@
 // Package clients runs one list of scenarios against each client library.
 package clients
 
-import (
-	"slices"
-	"testing"
-)
+import "testing"
 
 var scenarios = []struct {
 	name string
@@ -53,9 +50,11 @@ var scenarios = []struct {
 	{"log_missing_sidecar", logMissingSidecar},
 	{"log_refused_password", logRefusedPassword},
 	{"log_hung_sidecar", logHungSidecar},
+	{"log_hung_store", logHungStore},
 
 	// Finished work is recorded, and stopped work is not.
 	{"once_outlasts_client_timer", onceOutlastsClientTimer},
+	{"once_after_missed_renewals", onceAfterMissedRenewals},
 	{"once_stopped_by_max_hold", onceStoppedByMaxHold},
 	{"once_without_descriptors", onceWithoutDescriptors},
 
@@ -85,16 +84,11 @@ var scenarios = []struct {
 	{"unix_socket", unixSocket},
 }
 
-// notInPython lists the scenarios that the Python client does not pass yet.
-var notInPython = []string{
-	"cause_shutdown", "drain_is_no_shutdown", "foreign_grant", "log_missing_sidecar", "log_refused_password",
-	"log_hung_sidecar", "once_outlasts_client_timer", "once_without_descriptors", "lead_end_stops_background_work",
-}
-
 // trial is one scenario for one language.
 type trial struct {
 	*testing.T
-	command []string
+	language string
+	command  []string
 }
 
 // driver starts the language's driver for the sidecar at url.
@@ -117,12 +111,9 @@ func TestClients(t *testing.T) {
 			t.Parallel()
 			command := l.driverCommand(t)
 			for _, scenario := range scenarios {
-				if (l.name == "python" || l.name == "asyncio") && slices.Contains(notInPython, scenario.name) {
-					continue
-				}
 				t.Run(scenario.name, func(t *testing.T) {
 					t.Parallel()
-					scenario.run(&trial{T: t, command: command})
+					scenario.run(&trial{T: t, language: l.name, command: command})
 				})
 			}
 		})

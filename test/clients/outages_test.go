@@ -79,3 +79,21 @@ func logHungSidecar(t *trial) {
 	a.want("entered")
 	d.wantOneOutage()
 }
+
+// A request that is already in the queue gets no response when the store fails.
+func logHungStore(t *trial) {
+	redis := redistest.Start(t)
+	s := startSidecarOn(t.T, redis)
+	token := s.acquire("k", "ttl=1h")
+	d := t.driver(s.URL)
+	a := d.start("lock", "key=k", "wait_ms=forever")
+	s.awaitWaiters(1)
+
+	redis.Stop()
+	d.awaitLog(outageMessage)
+	redis.Cont()
+	d.awaitLog(recoveryMessage)
+
+	s.release("k", token)
+	a.want("entered")
+}

@@ -17,7 +17,26 @@ func onceOutlastsClientTimer(t *trial) {
 	a.want("entered")
 	a.want("lost", "cause=expired")
 
+	// Python knows that this work has watched the lock, and so may have stopped early.
+	if t.language == "python" || t.language == "asyncio" {
+		a.send("leave").want("error", "kind=lost")
+		d.start("once", "key=k", "id=1", "wait_ms=forever").want("entered")
+		return
+	}
+
 	a.send("leave").want("ended", "ran=true")
+	d.start("once", "key=k", "id=1").want("ended", "ran=false")
+}
+
+// As above, but the work does not watch the lock.
+func onceAfterMissedRenewals(t *trial) {
+	s := startSidecar(t.T)
+	d := t.driver(s.proxy(dropRenewals))
+	a := d.start("once", "key=k", "id=1", "ttl_ms=6000", "unwatched=true")
+	a.want("entered")
+	s.awaitGrant("k@1", a.token, "the first validity has ended", func(g grant) bool { return g.HeldForMS > 6000 })
+
+	a.send("leave").wantAfterLoss("ended", "ran=true")
 	d.start("once", "key=k", "id=1").want("ended", "ran=false")
 }
 
