@@ -75,7 +75,7 @@ type environment struct {
 	MaxWaiters     variable `envconfig:"LOCKSIDECAR_MAX_WAITERS" type:"number" default:"2000" docdefault:"32 per MiB of the memory limit, at most 2000" min:"1" max:"100000" desc:"Maximum number of waiting requests in this sidecar, or for each Redis Cluster master."`
 	MaxStreams     variable `envconfig:"LOCKSIDECAR_MAX_STREAMS" type:"number" default:"8192" docdefault:"32 per MiB of the memory limit, at most 8192" min:"1" max:"1000000" desc:"Maximum number of event streams, including requests with bind=connection that are still waiting."`
 	MaxConnections variable `envconfig:"LOCKSIDECAR_MAX_CONNECTIONS" type:"number" default:"8192" docdefault:"40 per MiB of the memory limit, at most 8192" min:"1" max:"1000000" desc:"Maximum number of connections to the lock API. docs/operations.md describes what happens above it."`
-	MetricKeys     variable `envconfig:"LOCKSIDECAR_METRIC_KEYS" type:"list of keys" desc:"Keys for which the locksidecar_lock_held metric is exported. A key that contains a comma cannot be listed."`
+	MetricKeys     variable `envconfig:"LOCKSIDECAR_METRIC_KEYS" type:"list of keys" desc:"Keys for which the locksidecar_lock_held metric is exported, such as those of leader elections. Waiting for them raises no alert. A key that contains a comma cannot be listed."`
 
 	Listen        variable `envconfig:"LOCKSIDECAR_LISTEN" type:"list of addresses" default:"127.0.0.1:5625,[::1]:5625" desc:"Addresses of the lock API, as host:port or unix:///path."`
 	AdminListen   variable `envconfig:"LOCKSIDECAR_ADMIN_LISTEN" type:"address" default:":5626" dev:"127.0.0.1:5626" desc:"Address for metrics and health probes, as host:port, or off. It has no authentication."`

@@ -45,7 +45,7 @@ func (h *handler) extend(w http.ResponseWriter, r *http.Request, in *input) erro
 	handle := in.handle()
 	var terms locker.Terms
 	if in.has("ttl") {
-		terms.TTL = new(in.duration("ttl", 0, minTTL, h.MaxTTL))
+		terms.TTL = new(h.ttl(in, 0))
 	}
 	if in.has("max_hold") {
 		terms.MaxHold = new(in.duration("max_hold", 0, 0, maxHoldLimit))

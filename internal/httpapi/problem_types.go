@@ -236,7 +236,8 @@ var problemTypes = []problemType{
 		code:    "store_auth_failed",
 		status:  http.StatusServiceUnavailable,
 		title:   "the store denied access",
-		detail:  "check the sidecar's credentials and permissions; its log has the store's error",
+		detail:  "the sidecar's log has the store's error",
+		docs:    "Check the sidecar's credentials and permissions. `detail` names their settings.",
 		matches: hasReason(store.ReasonAuthFailed),
 	},
 	{
@@ -297,7 +298,7 @@ var problemTypes = []problemType{
 		code:   "invalid_ttl",
 		status: http.StatusBadRequest,
 		title:  "invalid ttl",
-		docs:   "Use a duration with a unit, such as `30s`, from 1 s to LOCKSIDECAR_MAX_TTL.",
+		docs:   "Use a duration with a unit, such as `30s`, from 1 s to LOCKSIDECAR_MAX_TTL. With a [restart guard](redis.md#restart-guard), no TTL may exceed the guard.",
 	},
 	{
 		code:   "invalid_wait",

@@ -130,6 +130,9 @@ func findProblemType(code string, err error) problemType {
 // writeProblem responds with the problem for err.
 func (h *handler) writeProblem(w http.ResponseWriter, r *http.Request, err error) {
 	p := problemOf(err)
+	if reason := storeReason(err); reason != "" && h.Advise != nil {
+		p.Detail = h.Advise(p.Detail, reason)
+	}
 	if p.Status >= http.StatusInternalServerError {
 		key, _ := requestKey(r)
 		h.Log.Log(r.Context(), logLevel(p, err), "request failed", "code", p.Code, "key", string(key), "err", err)
@@ -150,6 +153,17 @@ func (h *handler) writeProblem(w http.ResponseWriter, r *http.Request, err error
 	}
 
 	_ = respond(w, r, p.Status, p.body())
+}
+
+// storeReason returns how the store has failed, or "" if err has another cause.
+func storeReason(err error) store.Reason {
+	if failure, ok := errors.AsType[*store.Error](err); ok {
+		return failure.Reason
+	}
+	if errors.Is(err, locker.ErrAcquireUnresolved) && !errors.Is(err, errEndedBeforeResponse) {
+		return store.ReasonTimeout
+	}
+	return ""
 }
 
 // logLevel returns the level at which a 5xx response is logged.

@@ -22,6 +22,9 @@ func (l *Locker) IsHeld(id GrantID) bool { return l.table.isHeld(id) }
 // Stats counts the held locks and the waiters.
 func (l *Locker) Stats() Stats { return l.table.stats() }
 
+// LongestWait returns how long the oldest waiter has waited, other than for the given keys.
+func (l *Locker) LongestWait(except []store.Key) time.Duration { return l.table.longestWait(except) }
+
 // List returns the claims that are acquiring, held, being released or recently lost.
 func (l *Locker) List() []Entry { return l.table.list() }
 
@@ -100,6 +103,19 @@ func (t *table) stats() Stats {
 		}
 	}
 	return stats
+}
+
+func (t *table) longestWait(except []store.Key) (longest time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	now := t.cfg.Now()
+	for _, c := range t.waiters {
+		if waited := now.Sub(c.acquiring.since); waited > longest && !slices.Contains(except, c.Key) {
+			longest = waited
+		}
+	}
+	return longest
 }
 
 func (t *table) list() []Entry {

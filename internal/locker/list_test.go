@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -47,6 +48,20 @@ func TestListReportsClaimsAndSignalsChanges(t *testing.T) {
 
 		want := "acquiring:asking lost:lost released:releasing taken:waiting:1:0:b taken:waiting:2:0:b"
 		wantEqual(e, "List", strings.Join(rows, " "), want)
+	})
+}
+
+func TestLongestWaitOmitsTheGivenKeys(t *testing.T) {
+	simulate(t, func(e *env, s, other *sidecar) {
+		other.acquire("leader")
+		other.acquire("k")
+		s.enqueue("leader")
+		e.advance(time.Minute)
+		s.enqueue("k")
+		e.advance(time.Minute)
+
+		wantEqual(e, "longest wait", s.LongestWait(nil).Round(time.Second), 2*time.Minute)
+		wantEqual(e, "longest wait for other keys", s.LongestWait([]store.Key{"leader"}).Round(time.Second), time.Minute)
 	})
 }
 

@@ -1,14 +1,16 @@
 # The spec of the PrometheusRule. Prometheus expands the double braces, not Helm.
+# Outside Kubernetes a sidecar has no pod label, so the alerts name its instance.
 groups:
   - name: locksidecar
     rules:
+      # The causes broken, revoked and shutdown are deliberate, and raise no alert.
       - alert: LocksidecarLockLost
-        expr: sum by (namespace, pod, cause) (increase(locksidecar_locks_lost_total{cause=~"expired|taken|gone"}[5m])) > 0
+        expr: sum by (namespace, pod, instance, cause) (increase(locksidecar_locks_lost_total{cause=~"expired|taken|gone"}[5m])) > 0
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} lost a lock (cause: {{ $labels.cause }})"
-          description: Two clients may have worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/api.md#lost-locks explains the causes.
+          summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} lost a lock (cause: {{ $labels.cause }})"
+          description: The work was interrupted, or two clients worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/troubleshooting.md#my-lock-was-lost has the next steps.
       # Three groups of pods must share their locks: those of one store of a release, those that
       # get their settings from one namespace, and those of one workload. The PodMonitor adds the
       # locksidecar_ labels. locksidecar_io_store is the store's name and a hash of its values.
@@ -25,55 +27,72 @@ groups:
           summary: Pods of {{ with $labels.store }}the store {{ . }}{{ end }}{{ $labels.namespace }}{{ with $labels.locksidecar_workload }}/{{ . }}{{ end }} do not share their locks
           description: A Helm upgrade, a rollback or an annotation changed the store or the key prefix while pods were running. An old pod and a new pod can hold the same lock. Stop the old pods.
       - alert: LocksidecarHeldTooLong
-        expr: sum by (namespace, pod) (increase(locksidecar_locks_lost_total{cause="max_hold"}[5m])) > 0
+        expr: sum by (namespace, pod, instance) (increase(locksidecar_locks_lost_total{cause="max_hold"}[5m])) > 0
         labels:
           severity: warning
         annotations:
-          summary: A lock of {{ $labels.namespace }}/{{ $labels.pod }} reached its max_hold limit
+          summary: A lock of {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} reached its max_hold limit
           description: The application is stuck, or max_hold is too short for its work.
+      # The second clause finds clients that wait briefly and retry. It omits sidecars that export
+      # locksidecar_lock_held, because the standbys of a leader election can do the same.
+      - alert: LocksidecarLongWait
+        expr: |
+          max by (namespace, pod, instance) (locksidecar_longest_wait_seconds) > 60
+          or
+          (
+            sum by (namespace, pod, instance) (increase(locksidecar_acquires_total{result="wait_timeout"}[2m])) > 0
+            unless on (namespace, pod, instance) increase(locksidecar_acquires_total{result="granted"}[2m]) > 0
+            unless on (namespace, pod, instance) locksidecar_lock_held
+          )
+        for: 4m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Clients of {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} have waited for a lock for five minutes"
+          description: Run locksidecar ls there to find the key, and then locksidecar status KEY. If the waiter is the standby of a leader election, add its key to LOCKSIDECAR_METRIC_KEYS.
       - alert: LocksidecarRenewalLate
-        expr: max by (namespace, pod) (locksidecar_locks_at_risk) > 0
+        expr: max by (namespace, pod, instance) (locksidecar_locks_at_risk) > 0
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} cannot renew {{ $value }} of its locks"
+          summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot renew {{ $value }} of its locks"
           description: The locks will be lost when their TTL expires. Check whether the store is slow or unavailable, and whether the sidecar's CPU is throttled.
       - alert: LocksidecarRenewalSlackLow
-        expr: histogram_quantile(0.01, sum by (namespace, pod, le) (rate(locksidecar_renewal_slack_seconds_bucket[5m]))) < 0.5
+        expr: histogram_quantile(0.01, sum by (namespace, pod, instance, le) (rate(locksidecar_renewal_slack_seconds_bucket[5m]))) < 0.5
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} renews locks just before they expire"
+          summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} renews locks just before they expire"
           description: At least 1% of renewals had less than 0.5 s of validity left. Check the store's latency, or increase the TTL.
       - alert: LocksidecarStoreUnreachable
-        expr: min by (namespace, pod) (locksidecar_store_up) == 0
+        expr: min by (namespace, pod, instance) (locksidecar_store_up) == 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} has not reached its store for a minute"
+          summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has not reached its store for a minute"
           description: The sidecar cannot acquire locks, and it loses held locks when their TTL expires.
       - alert: LocksidecarLocksLeftToExpire
-        expr: sum by (namespace, pod) (increase(locksidecar_releases_total{result="unconfirmed"}[10m])) > 0
+        expr: sum by (namespace, pod, instance) (increase(locksidecar_releases_total{result="unconfirmed"}[10m])) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} could not confirm the release of a lock"
+          summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} could not confirm the release of a lock"
           description: The store did not respond to a release. The sidecar retries it. Waiters are delayed until a retry succeeds or the lock expires.
       - alert: LocksidecarOrphan
-        expr: sum by (namespace, pod) (increase(locksidecar_orphans_total[1h])) > 0
+        expr: sum by (namespace, pod, instance) (increase(locksidecar_orphans_total[1h])) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} found a value without a TTL at a lock's key"
+          summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} found a value without a TTL at a lock's key"
           description: The value never expires, so no client can acquire the lock. Find the key in the sidecar's log and inspect it in the store.
       - alert: LocksidecarStoreCheck
-        expr: max by (namespace, pod, check) (locksidecar_warnings{check!="permissions"}) == 1
+        expr: max by (namespace, pod, instance, check) (locksidecar_warnings{check!="permissions"}) == 1
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} reports the store warning {{ $labels.check }}"
+          summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} reports the store warning {{ $labels.check }}"
           description: The store's configuration or clock puts locks at risk. The sidecar's log has the details.

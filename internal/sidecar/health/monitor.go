@@ -23,6 +23,10 @@ var errNotPinged = errors.New("not pinged yet")
 // Monitor wraps a store and tracks its health.
 type Monitor struct {
 	store.Store
+
+	// Advise adds the settings to check to the problem that Status returns. Optional.
+	Advise func(problem string, reason store.Reason) string
+
 	timeout time.Duration
 	log     *slog.Logger
 	recheck chan struct{} // requests a configuration check ahead of schedule

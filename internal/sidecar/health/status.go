@@ -13,6 +13,9 @@ import (
 func (m *Monitor) Status(ctx context.Context) (problem string, warnings []string) {
 	if err := m.Probe(ctx); err != nil {
 		problem = "the store cannot grant locks: " + publicReason(err)
+		if failure, ok := errors.AsType[*store.Error](err); ok && m.Advise != nil {
+			problem = m.Advise(problem, failure.Reason)
+		}
 	}
 
 	for _, node := range m.nodes() {

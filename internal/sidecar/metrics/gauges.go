@@ -39,6 +39,12 @@ func registerGauges(factory promauto.Factory, cfg Config) {
 		Help: "Number of requests that are waiting for a lock in this sidecar.",
 	}, func() float64 { return float64(cfg.Stats().Waiting) })
 
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "locksidecar_longest_wait_seconds",
+		Help: "How long the oldest waiting request has waited. Omits the keys in LOCKSIDECAR_METRIC_KEYS, " +
+			"so list the keys of leader elections there: their standbys wait without end.",
+	}, func() float64 { return cfg.LongestWait().Seconds() })
+
 	for _, key := range cfg.MetricKeys {
 		factory.NewGaugeFunc(prometheus.GaugeOpts{
 			Name:        "locksidecar_lock_held",

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -32,11 +33,12 @@ type Config struct {
 
 	MetricKeys []store.Key // keys that get their own series; no duplicates
 
-	Stats    func() locker.Stats
-	HeldKey  func(store.Key) bool
-	StoreUp  func() bool            // the result of the latest health check
-	NodesUp  func() map[string]bool // the same for each Redlock server, by address
-	Warnings func() map[string]bool // whether each check of the store currently warns
+	Stats       func() locker.Stats
+	LongestWait func() time.Duration // for any key but MetricKeys
+	HeldKey     func(store.Key) bool
+	StoreUp     func() bool            // the result of the latest health check
+	NodesUp     func() map[string]bool // the same for each Redlock server, by address
+	Warnings    func() map[string]bool // whether each check of the store currently warns
 
 	Log *slog.Logger // for scrape errors
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/base/clock"
@@ -35,6 +36,8 @@ type connector struct {
 	ctx    context.Context // canceled by shutdown
 	cancel context.CancelFunc
 	conns  sync.Map // set of open *conn
+
+	responded atomic.Bool // the server has responded to a handshake, so both sides agree on TLS
 
 	mu          sync.Mutex
 	lastFailure string // summary of the latest dial's error; empty if it succeeded

@@ -1,0 +1,90 @@
+# Run with make test-alerts.
+rule_files: [../../charts/locksidecar/files/rules.yaml]
+
+tests:
+  - name: a loss names the host, or in Kubernetes the pod
+    interval: 1m
+    input_series:
+      - {series: 'locksidecar_locks_lost_total{cause="expired", instance="a:5626"}', values: 0 0 1x10}
+      - {series: 'locksidecar_locks_lost_total{cause="expired", instance="b:5626"}', values: 0x12}
+      - {series: 'locksidecar_locks_lost_total{cause="taken", instance="10.0.0.7:5626", namespace="shop", pod="web-0"}', values: 0 0 1x10}
+    alert_rule_test:
+      - alertname: LocksidecarLockLost
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, cause: expired, instance: "a:5626"}
+            exp_annotations:
+              summary: "a:5626 lost a lock (cause: expired)"
+              description: &lost The work was interrupted, or two clients worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/troubleshooting.md#my-lock-was-lost has the next steps.
+          - exp_labels: {severity: critical, cause: taken, instance: "10.0.0.7:5626", namespace: shop, pod: web-0}
+            exp_annotations:
+              summary: "shop/web-0 lost a lock (cause: taken)"
+              description: *lost
+      - {alertname: LocksidecarLockLost, eval_time: 10m, exp_alerts: []}
+
+  - name: a break, a forced release and a shutdown are routine
+    interval: 1m
+    input_series:
+      - {series: 'locksidecar_locks_lost_total{cause="broken", instance="a:5626"}', values: 0+1x20}
+      - {series: 'locksidecar_locks_lost_total{cause="revoked", instance="a:5626"}', values: 0+1x20}
+      - {series: 'locksidecar_locks_lost_total{cause="shutdown", instance="a:5626"}', values: 0+1x20}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 20m, exp_samples: []}
+
+  - name: a long wait
+    interval: 1m
+    input_series:
+      - {series: 'locksidecar_longest_wait_seconds{instance="stuck"}', values: 1+60x10}
+      - {series: 'locksidecar_longest_wait_seconds{instance="busy"}', values: 1 61 121 1 61 121 1 61 121 1}
+      - {series: 'locksidecar_acquires_total{result="wait_timeout", instance="retrying"}', values: 0+2x10}
+      - {series: 'locksidecar_acquires_total{result="granted", instance="retrying"}', values: 5x10}
+      - {series: 'locksidecar_acquires_total{result="wait_timeout", instance="contended"}', values: 0+2x10}
+      - {series: 'locksidecar_acquires_total{result="granted", instance="contended"}', values: 0+9x10}
+      - {series: 'locksidecar_acquires_total{result="wait_timeout", instance="standby"}', values: 0+2x10}
+      - {series: 'locksidecar_lock_held{key="leader", instance="standby"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: LocksidecarLongWait, eval_time: 4m, exp_alerts: []}
+      - alertname: LocksidecarLongWait
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: stuck}
+            exp_annotations:
+              summary: Clients of stuck have waited for a lock for five minutes
+              description: &wait Run locksidecar ls there to find the key, and then locksidecar status KEY. If the waiter is the standby of a leader election, add its key to LOCKSIDECAR_METRIC_KEYS.
+          - exp_labels: {severity: warning, instance: retrying}
+            exp_annotations:
+              summary: Clients of retrying have waited for a lock for five minutes
+              description: *wait
+
+  - name: each alert about one sidecar keeps its instance, and spares a healthy one
+    interval: 1m
+    input_series:
+      - {series: 'locksidecar_locks_lost_total{cause="max_hold", instance="bad"}', values: 0+1x15}
+      - {series: 'locksidecar_locks_at_risk{instance="bad"}', values: 1x15}
+      - {series: 'locksidecar_renewal_slack_seconds_bucket{le="0.25", instance="bad"}', values: 0+6x15}
+      - {series: 'locksidecar_renewal_slack_seconds_bucket{le="+Inf", instance="bad"}', values: 0+6x15}
+      - {series: 'locksidecar_store_up{instance="bad"}', values: 0x15}
+      - {series: 'locksidecar_releases_total{result="unconfirmed", instance="bad"}', values: 0+1x15}
+      - {series: 'locksidecar_orphans_total{instance="bad"}', values: 0+1x15}
+      - {series: 'locksidecar_warnings{check="eviction", instance="bad"}', values: 1x15}
+
+      - {series: 'locksidecar_locks_lost_total{cause="max_hold", instance="good"}', values: 3x15}
+      - {series: 'locksidecar_locks_at_risk{instance="good"}', values: 0x15}
+      - {series: 'locksidecar_renewal_slack_seconds_bucket{le="15", instance="good"}', values: 0x15}
+      - {series: 'locksidecar_renewal_slack_seconds_bucket{le="20", instance="good"}', values: 0+6x15}
+      - {series: 'locksidecar_renewal_slack_seconds_bucket{le="+Inf", instance="good"}', values: 0+6x15}
+      - {series: 'locksidecar_store_up{instance="good"}', values: 1x15}
+      - {series: 'locksidecar_releases_total{result="released", instance="good"}', values: 0+1x15}
+      - {series: 'locksidecar_orphans_total{instance="good"}', values: 0x15}
+      - {series: 'locksidecar_warnings{check="permissions", instance="good"}', values: 1x15}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="LocksidecarHeldTooLong", instance="bad"}', value: 1}
+          - {labels: '{alertname="LocksidecarRenewalLate", instance="bad"}', value: 1}
+          - {labels: '{alertname="LocksidecarRenewalSlackLow", instance="bad"}', value: 1}
+          - {labels: '{alertname="LocksidecarStoreUnreachable", instance="bad"}', value: 1}
+          - {labels: '{alertname="LocksidecarLocksLeftToExpire", instance="bad"}', value: 1}
+          - {labels: '{alertname="LocksidecarOrphan", instance="bad"}', value: 1}
+          - {labels: '{alertname="LocksidecarStoreCheck", instance="bad"}', value: 1}
