@@ -57,6 +57,8 @@ type sidecar struct {
 	settings      []string
 	shutdownModes []string // of each process, as the fault that stops it requires
 
+	logsUnderTest []string // of the processes that run the binary under test
+
 	starts   int
 	process  *os.Process
 	stopping atomic.Bool
@@ -69,7 +71,7 @@ func newSidecar(b *testbed, index int) *sidecar {
 
 	s.links, s.storeSettings = b.connect(fmt.Sprint("127.0.0.", 2+index))
 	s.storeSettings = append(s.storeSettings, "HOLDER="+s.name, "DEFAULT_TTL="+longTTL.String())
-	s.settings = []string{"LISTEN=" + addr, "ADMIN_LISTEN=off", "LOG_LEVEL=debug"}
+	s.settings = []string{"LISTEN=" + addr, "ADMIN_LISTEN=127.0.0.1:0", "LOG_LEVEL=debug"}
 	if b.fewClaims {
 		s.settings = append(s.settings, "MAX_HELD=1000")
 	}
@@ -104,6 +106,9 @@ func (s *sidecar) start() {
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
+	}
+	if cmd.Path == s.bed.binary {
+		s.logsUnderTest = append(s.logsUnderTest, logPath)
 	}
 	s.starts++
 	s.process = cmd.Process

@@ -17,6 +17,7 @@ var Checks = []Check{
 	{"min-hold", checkMinHold},
 	{"expiry", checkExpiry},
 	{"early-loss", checkEarlyLoss},
+	{"loss-reports", checkLossReports},
 	{"recovery", checkRecovery},
 	{"break", checkBreak},
 	{"reset", checkReset},

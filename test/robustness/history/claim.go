@@ -34,6 +34,9 @@ type Claim struct {
 
 	// Bystander marks the only holder (without Wait) and the only waiter of a key.
 	Bystander bool
+
+	// Direct marks exec --direct, which uses only the sidecar's links.
+	Direct bool
 }
 
 // Op is the kind of an event.
