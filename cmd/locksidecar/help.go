@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -40,10 +42,45 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 		return err
 	}
 
+	name := unknown.GetSpecifiedName()
+	var similar []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if config.Near(unknown.GetSpecifiedName(), f.Name) {
-			err = fmt.Errorf("%w; did you mean --%s?", err, f.Name)
+		if len(name) > 1 && config.Near(name, f.Name) || slices.Contains(flagsOfOtherTools[name], f.Name) {
+			similar = append(similar, "--"+f.Name)
 		}
 	})
+
+	switch {
+	case len(similar) > 0:
+		return fmt.Errorf("%w; did you mean %s?", err, strings.Join(similar, " or "))
+	case cmd.Name() == "exec":
+		return fmt.Errorf("%w; if it belongs to your command, put -- before the command", err)
+	case !cmd.HasParent() || cmd.Name() == "dev":
+		return fmt.Errorf("%w; the sidecar takes its settings from LOCKSIDECAR_* environment variables (docs/config.md)", err)
+	}
+	return err
+}
+
+// flagsOfOtherTools maps the names that users know from flock and timeout to ours.
+var flagsOfOtherTools = map[string][]string{
+	"timeout": {"wait", "max-hold", "max"},
+	"no-wait": {"nonblock"},
+}
+
+// commandsOfOtherTools maps the names that users try to what they should run.
+var commandsOfOtherTools = map[string]string{
+	"serve":   "locksidecar",
+	"server":  "locksidecar",
+	"start":   "locksidecar",
+	"run":     "locksidecar exec KEY -- CMD",
+	"acquire": "locksidecar lock KEY",
+	"release": "locksidecar unlock KEY",
+}
+
+// suggestCommand adds the right command to the error about an unknown one.
+func suggestCommand(cmd *cobra.Command, args []string, err error) error {
+	if !cmd.HasParent() && len(args) > 0 && commandsOfOtherTools[args[0]] != "" {
+		return fmt.Errorf("%w; run: %s", err, commandsOfOtherTools[args[0]])
+	}
 	return err
 }

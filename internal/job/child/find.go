@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -51,15 +52,35 @@ func newStartError(name string, err error) *StartError {
 	switch err {
 	case exec.ErrNotFound, syscall.ENOENT, syscall.ENOTDIR:
 		e.Code = 127
-		if err == syscall.ENOENT && exists(name) {
-			e.Message += "; the file exists, but its interpreter does not (check the #! line, also for CRLF line endings)"
-		} else if strings.ContainsAny(name, " |&;<>$") {
-			e.Message += "; to use shell syntax, run it with sh -c"
-		}
+		e.Message += explainNotFound(name, err)
+	case syscall.EACCES, os.ErrPermission:
+		e.Message += "; if the file is not executable, run chmod +x on it"
 	case syscall.ENOEXEC:
 		e.Message += "; a script must start with a line such as #!/bin/sh"
 	}
 	return e
+}
+
+// shellBuiltins are those that often begin a line of a crontab.
+var shellBuiltins = []string{"cd", "export", "source", "."}
+
+// explainNotFound returns the end of the message about a missing command, which may be empty.
+func explainNotFound(name string, err error) string {
+	switch {
+	case err == syscall.ENOENT && exists(name):
+		return "; the file exists, but its interpreter does not (check the #! line, also for CRLF line endings)"
+	case strings.ContainsAny(name, " |&;<>$"), slices.Contains(shellBuiltins, name):
+		return "; to use shell syntax, run it with sh -c"
+	case strings.HasPrefix(name, "-"):
+		return "; the flags of exec must come before --"
+	case strings.Contains(name, "="):
+		return "; to set a variable, put env before it"
+	case err == exec.ErrNotFound && exists(name):
+		return "; for the file in this directory, write ./" + name
+	case err == exec.ErrNotFound:
+		return "; PATH is " + os.Getenv("PATH")
+	}
+	return ""
 }
 
 func exists(path string) bool {

@@ -24,7 +24,7 @@ var errNotPinged = errors.New("not pinged yet")
 type Monitor struct {
 	store.Store
 
-	// Advise adds the settings to check to the problem that Status returns. Optional.
+	// Advise adds the settings to check to a failure in Status and in the log. Optional.
 	Advise func(problem string, reason store.Reason) string
 
 	timeout time.Duration

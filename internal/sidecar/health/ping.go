@@ -78,6 +78,6 @@ func (m *Monitor) logPingLocked(node diagnosis.NodeHealth) {
 	case node.Err == nil:
 		m.logFor(node).Info("the store grants locks")
 	default:
-		m.logFor(node).Warn("the store grants no locks", "err", node.Err)
+		m.logFor(node).Warn("the store grants no locks", "err", m.advise(node.Err.Error(), node.Err))
 	}
 }

@@ -12,10 +12,7 @@ import (
 // current warnings. All texts may be shown to clients.
 func (m *Monitor) Status(ctx context.Context) (problem string, warnings []string) {
 	if err := m.Probe(ctx); err != nil {
-		problem = "the store cannot grant locks: " + publicReason(err)
-		if failure, ok := errors.AsType[*store.Error](err); ok && m.Advise != nil {
-			problem = m.Advise(problem, failure.Reason)
-		}
+		problem = m.advise("the store cannot grant locks: "+publicReason(err), err)
 	}
 
 	for _, node := range m.nodes() {
@@ -33,6 +30,14 @@ func (m *Monitor) Status(ctx context.Context) (problem string, warnings []string
 		}
 	}
 	return problem, warnings
+}
+
+// advise adds the settings to check to the description of err.
+func (m *Monitor) advise(description string, err error) string {
+	if failure, ok := errors.AsType[*store.Error](err); ok && m.Advise != nil {
+		return m.Advise(description, failure.Reason)
+	}
+	return description
 }
 
 // publicReason describes an error without quoting the server. It returns "" for nil.

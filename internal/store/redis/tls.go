@@ -36,8 +36,8 @@ func (c *connector) dialTLS(ctx context.Context, dialer *net.Dialer, network str
 
 	// The TLS handshake returns these errors bare; the TCP dialer wraps its errors.
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
-	if notTLS || err == context.DeadlineExceeded || err == io.EOF {
-		return nil, fmt.Errorf("TLS handshake failed; the port may not use TLS: %w", err)
+	if notTLS || !c.responded.Load() && (err == context.DeadlineExceeded || err == io.EOF) {
+		return nil, fmt.Errorf("TLS handshake failed; the port may not use TLS (LOCKSIDECAR_REDIS_TLS, or rediss:// in the address): %w", err)
 	}
 	return transport, err
 }
