@@ -14,12 +14,6 @@ import (
 //   - The holder stops its work before the lease ends, and then releases the lock: StopMargin.
 //   - The store's response to a release shows that the lock had been lost: finishRelease.
 
-// Log messages of a loss. Users search for their common beginning.
-const (
-	lostMessage          = "lock lost"
-	lostAtReleaseMessage = "lock lost: found at its release"
-)
-
 // StopMargin says how long before the end of a bound lock's validity its client stops
 // working. Such a client releases the lock while it is still valid, although it has lost
 // it. The margin only affects the log and the metrics. The zero value means never.
@@ -53,17 +47,22 @@ func (t *table) noteStopLocked(c *claim, now clock.Instant) {
 func (t *table) loseLocked(c *claim, cause Cause, now clock.Instant) {
 	t.expireLocked(c, cause, now)
 	t.cfg.Observer.Held(now.Sub(c.GrantedAt))
-	t.reportLossLocked(c, lostMessage, cause, now)
+	t.reportLossLocked(c, cause, now)
 }
 
 // reportLossLocked logs and counts the loss of a grant that ended at the given time, unless
 // it has done so before.
-func (t *table) reportLossLocked(c *claim, message string, cause Cause, endedAt clock.Instant) {
+func (t *table) reportLossLocked(c *claim, cause Cause, endedAt clock.Instant) {
 	if c.lossReported {
 		return
 	}
 	c.lossReported = true
 
 	t.cfg.Observer.Lost(cause)
-	t.cfg.Log.Error(message, "key", c.Key, "fence", c.Fence, "owner", c.Owner, "held_for", endedAt.Sub(c.GrantedAt), "cause", cause)
+	log := t.cfg.Log.With("key", c.Key, "fence", c.Fence, "owner", c.Owner, "held_for", endedAt.Sub(c.GrantedAt), "cause", cause)
+	if c.state == stateReleasing {
+		log.Error("lock lost: found at its release")
+	} else {
+		log.Error("lock lost")
+	}
 }

@@ -139,7 +139,7 @@ func (t *table) acceptRelease(key store.Key, h Handle, options ReleaseOptions) (
 		t.scheduleAfterNotifyLocked(c, now)
 	default:
 		if options.Force {
-			t.reportLossLocked(c, lostMessage, CauseRevoked, now)
+			t.reportLossLocked(c, CauseRevoked, now)
 		}
 		t.releaseHeldLocked(c, ReleaseDone, now)
 		accepted.sendNow = true
@@ -206,7 +206,7 @@ func (t *table) releaseHeldLocked(c *claim, reason ReleaseResult, now clock.Inst
 	if reason != ReleaseUndelivered {
 		t.cfg.Observer.Held(now.Sub(c.GrantedAt))
 		if cause := c.held.stoppedBy; cause != "" {
-			t.reportLossLocked(c, lostMessage, cause, now)
+			t.reportLossLocked(c, cause, now)
 		}
 	}
 
@@ -224,7 +224,7 @@ func (t *table) releaseHeldLocked(c *claim, reason ReleaseResult, now clock.Inst
 
 // revokeLocked releases a lock without its holder's consent. Watchers see a loss.
 func (t *table) revokeLocked(c *claim, reason ReleaseResult, cause Cause, now clock.Instant) {
-	t.reportLossLocked(c, lostMessage, cause, now)
+	t.reportLossLocked(c, cause, now)
 	t.releaseHeldLocked(c, reason, now)
 	if len(c.watches) > 0 {
 		c.setLost(cause)
