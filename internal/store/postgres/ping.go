@@ -13,7 +13,8 @@ import (
 // server, so that idle sidecars cause no commits.
 func (b *backend) Ping(ctx context.Context) (clock record.Reading, err error) {
 	err = b.pool.read(ctx, func(conn *pgx.Conn) (err error) {
-		if clock, err = b.checkServer(ctx, conn); err != nil || b.writable.Load() {
+		clock, err = b.checkServer(ctx, conn)
+		if err != nil || b.writable.Load() || ctx.Err() != nil { // a late response leaves no time to write
 			return err
 		}
 
@@ -21,7 +22,9 @@ func (b *backend) Ping(ctx context.Context) (clock record.Reading, err error) {
 		_, err = conn.Exec(ctx, b.statements.probe, b.prefix, key)
 		return err
 	})
-	b.writable.Store(err == nil)
+	if err != nil || ctx.Err() == nil {
+		b.writable.Store(err == nil)
+	}
 	return clock, err
 }
 

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,6 +26,7 @@ type pool struct {
 	connector *connector
 	conns     *pgxpool.Pool
 	backoff   connectBackoff
+	late      atomic.Pointer[pgconn.PgConn] // waits for a response after its request has timed out
 
 	// handOver passes a connection to a request for which the server has no other.
 	handOver chan *pgxpool.Conn
@@ -48,6 +50,7 @@ func newPool(c *connector, setup func(context.Context, *pgx.Conn) error) (*pool,
 		}
 		*conn = *current.ConnConfig
 		conn.OnPgError = p.backoff.observe(conn.OnPgError)
+		conn.BuildContextWatcherHandler = p.newTimeoutHandler
 		conn.OnNotice = noteUnconfirmedCommit
 		conn.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) {} // a pooler delivers those of other clients
 		return nil

@@ -104,5 +104,5 @@ func (b *backend) newStore(c record.Config) *record.Store {
 // Close implements [record.Backend].
 func (b *backend) Close() {
 	b.listener.close()
-	b.pool.conns.Close()
+	b.pool.close()
 }

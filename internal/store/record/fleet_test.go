@@ -164,6 +164,25 @@ func TestSlowWritesEndNoLock(t *testing.T) {
 	})
 }
 
+func TestSlowPingIsReused(t *testing.T) {
+	inWorld(t, oneClock, func(w *world) {
+		p := w.newProcess()
+		p.link.setInterceptor(delayBy(5 * time.Second))
+		var took []time.Duration
+		for _, pause := range []time.Duration{19 * time.Second, time.Second, 0} {
+			start := time.Now()
+			if err := p.Ping(w.Context()); err != nil {
+				w.Fatalf("Ping = %v, want nil", err)
+			}
+			took = append(took, time.Since(start))
+			time.Sleep(pause)
+		}
+		if want := []time.Duration{5 * time.Second, 0, 5 * time.Second}; !slices.Equal(took, want) {
+			w.Errorf("the pings took %v, want %v", took, want)
+		}
+	})
+}
+
 func TestContendersDoNotDelayRenewals(t *testing.T) {
 	inEachWorld(t, func(w *world) {
 		fleet := w.newFleet(13)

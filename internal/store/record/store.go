@@ -13,7 +13,13 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
-const processNameLength = 10 // 50 random bits
+const (
+	processNameLength = 10 // 50 random bits
+
+	// A slow Ping is reused for this multiple of its duration. Frequent probes would otherwise
+	// occupy the connection that renewals need.
+	slowPingReuse = 5
+)
 
 // Store implements [store.Store].
 type Store struct {
@@ -35,6 +41,9 @@ type Store struct {
 	handler   store.EventHandler
 	following clock.Instant // since when this process's notifications arrive, or clock.Never
 	pingDue   clock.Instant // until when the last successful Ping is reused
+
+	// slowPingDue is like pingDue, but a failed request does not end it.
+	slowPingDue clock.Instant
 }
 
 var (
@@ -106,7 +115,7 @@ func (s *Store) Scan(ctx context.Context, cursor string) (store.KeyPage, error) 
 func (s *Store) Ping(ctx context.Context) error {
 	sent := s.cfg.Now()
 	s.mu.Lock()
-	due := s.pingDue
+	due := max(s.pingDue, s.slowPingDue)
 	s.mu.Unlock()
 	if sent < due {
 		return nil
@@ -125,6 +134,9 @@ func (s *Store) Ping(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.pingDue = sent.Add(s.cfg.PingInterval)
+	if took := s.cfg.Now().Sub(sent); took > store.MaxRequestTimeout {
+		s.slowPingDue = sent.Add(slowPingReuse * took)
+	}
 	return nil
 }
 
