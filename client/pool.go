@@ -30,9 +30,10 @@ func newCallPool(target endpoint) *callPool {
 }
 
 // dial does not fail at once while other connections are open. Meanwhile, the transport gives
-// the request the first of them that becomes idle.
+// the request the first of them that becomes idle. It gives up early enough to leave the
+// request time for its response.
 func (p *callPool) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 
 	var pauses backoff

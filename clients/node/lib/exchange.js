@@ -3,7 +3,7 @@
 const http = require('node:http');
 
 const { InvalidRequestError, NoResponseError, UnavailableError, fromProblem } = require('./errors');
-const { alarm, backoff, now, onAbort, sleep, throwIfAborted } = require('./time');
+const { alarm, now, onAbort, throwIfAborted } = require('./time');
 
 /** Bounds memory use if the server is not a sidecar. */
 const MAX_TEXT_LENGTH = 16 << 20;
@@ -50,13 +50,14 @@ class Exchange {
     this.setTimeout(timeoutMs);
     this.ignoreSignal = onAbort(signal, () => this.fail(signal && signal.reason));
 
-    for (let pauses = 0; !this.response; ) {
+    const connectBy = now() + timeoutMs;
+    while (!this.response) {
       try {
         this.response = await this.transmit(options);
       } catch (error) {
         // The sidecar may have closed an idle connection.
         const wasIdle = this.outgoing && this.outgoing.reusedSocket;
-        if (!wasIdle && this.canAwaitConnection(error)) await sleep(backoff(pauses++), signal);
+        if (!wasIdle && now() < connectBy && this.canAwaitConnection(error)) await this.awaitConnection();
         else if (!wasIdle) throw this.explain(error);
         if (this.failure) throw this.failure.error;
       }
@@ -75,6 +76,13 @@ class Exchange {
    */
   canAwaitConnection(error) {
     return ['connect', 'getaddrinfo'].includes(error.syscall) && !this.request.stream && !this.pool.isEmpty();
+  }
+
+  /** The timeout starts again, or it could end just after a release has been sent. */
+  async awaitConnection() {
+    this.cancelTimeout();
+    await this.pool.awaitIdle();
+    this.setTimeout(this.request.timeoutMs);
   }
 
   /** @param {object} options */
@@ -222,6 +230,7 @@ async function call(settings, request) {
     return status === 204 ? undefined : exchange.parse(text);
   } finally {
     exchange.close();
+    if (exchange.response) exchange.pool.wakeNext();
   }
 }
 

@@ -2,11 +2,12 @@
 
 const http = require('node:http');
 
-const { now } = require('./time');
+const { alarm, now } = require('./time');
 
 const IDLE_TIMEOUT_MS = 60 * 1000;
 /** Shorter than the idle timeout by more than the interval of a stream's keep-alive comments. */
 const REFRESH_INTERVAL_MS = 30 * 1000;
+const CONNECT_PAUSE_MS = 1000;
 
 /**
  * Connections to one sidecar. Unlike the global agent and fetch, a private agent uses no proxy
@@ -19,6 +20,8 @@ class Pool {
     /** @type {Set<object>} */
     this.open = new Set();
     this.usedAt = -Infinity;
+    /** @type {Set<() => void>} */
+    this.waiters = new Set();
   }
 
   /** @param {any} socket a connection that has carried a response */
@@ -31,6 +34,27 @@ class Pool {
 
   isEmpty() {
     return this.open.size === 0;
+  }
+
+  /**
+   * Waits briefly for another request to end.
+   * @returns {Promise<void>}
+   */
+  awaitIdle() {
+    return new Promise((resolve) => {
+      const wake = () => {
+        this.waiters.delete(wake);
+        cancel();
+        resolve();
+      };
+      const cancel = alarm(now() + CONNECT_PAUSE_MS, wake);
+      this.waiters.add(wake);
+    });
+  }
+
+  wakeNext() {
+    const [wake] = this.waiters;
+    if (wake) wake();
   }
 
   /** Reports whether the caller must send a request to keep a connection open. */

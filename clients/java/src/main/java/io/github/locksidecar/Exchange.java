@@ -38,12 +38,15 @@ final class Exchange implements AutoCloseable {
   }
 
   /** Sends the request, reads the header of the response, and throws unless it is a success. */
-  void send(String request) throws InterruptedException {
+  void send(String request, double timeoutMs) throws InterruptedException {
+    double connectBy = Background.now() + timeoutMs;
     try {
       while (response == null) {
+        // After a wait for a connection, the timeout must not end just after a release was sent.
+        setTimeout(timeoutMs);
         Connection idle = pool.take();
         if (idle == null || !transmitOnIdle(idle, request)) {
-          transmitOnNew(request);
+          transmitOnNew(request, connectBy);
         }
       }
     } catch (IOException e) {
@@ -56,12 +59,14 @@ final class Exchange implements AutoCloseable {
   }
 
   /** Sends nothing if connecting fails and the pool can provide a connection instead. */
-  private void transmitOnNew(String request) throws IOException, InterruptedException {
+  private void transmitOnNew(String request, double connectBy)
+      throws IOException, InterruptedException {
     Connection fresh;
     try {
       fresh = pool.connect();
     } catch (IOException e) {
-      if (hasTimedOut() || Thread.currentThread().isInterrupted() || !pool.awaitIdle()) {
+      boolean isLate = Background.now() >= connectBy;
+      if (isLate || Thread.currentThread().isInterrupted() || !pool.awaitIdle()) {
         throw e;
       }
       return;

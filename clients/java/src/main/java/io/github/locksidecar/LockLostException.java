@@ -6,7 +6,7 @@ public final class LockLostException extends LockException {
 
   private final String reason;
 
-  /** Creates the exception with a {@link #reason}, such as {@code expired}, for a test. */
+  /** Creates the exception for a test, with a reason such as "expired". */
   public LockLostException(String reason) {
     this(0, reason, "");
   }

@@ -45,8 +45,7 @@ final class Sidecar {
 
     var exchange = new Exchange(this, pool);
     try {
-      exchange.setTimeout(timeoutMs);
-      exchange.send(header);
+      exchange.send(header, timeoutMs);
       return exchange;
     } catch (InterruptedException | RuntimeException | Error e) {
       exchange.close();
