@@ -51,17 +51,7 @@ print(statuses, connection.cursor().execute("SELECT count(*) FROM invoices").fet
 
     def test_tests_pass_without_a_running_sidecar(self):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        (directory / "shop.py").write_text("""
-import locksidecar
-
-def checkout(locks, order):
-    try:
-        with locks.lock(f"orders/{order}", wait=0) as lock:
-            return "paid" if lock.held() else "stopped"
-    except locksidecar.LockHeld:
-        return "busy"
-""")
-        (directory / "test_shop.py").write_text("from shop import checkout\n" + UNIT_TEST + FIXTURE)
+        (directory / "test_shop.py").write_text(UNIT_TEST + FIXTURE)
         env = {name: value for name, value in os.environ.items() if name != "LOCKSIDECAR_URL"}
         command = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]
         result = subprocess.run(command, cwd=directory, env=env, capture_output=True, text=True, timeout=TIMEOUT)
