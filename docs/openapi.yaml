@@ -1835,10 +1835,12 @@ components:
         application/problem+json:
           schema:
             allOf:
-              - $ref: '#/components/schemas/Problem'
+              - $ref: '#/components/schemas/ProblemMembers'
               - properties:
                   status: {const: 409}
                   code: {enum: [owner_mismatch, ambiguous_grant]}
+                  holder: {description: 'The holder, if the store named one within 100 ms', $ref: '#/components/schemas/Holder'}
+            unevaluatedProperties: false
           examples:
             other:
               value:
@@ -2242,10 +2244,10 @@ components:
             required: [key]
             properties:
               key: {$ref: '#/components/schemas/Key'}
-              done: {description: The record of a successful run. Absent otherwise, const: true}
             unevaluatedProperties: false
         complete: {description: False if locks were skipped because of an error or a limit, type: boolean}
         next_cursor: {description: The cursor of the next page. Absent on the last page, type: string}
+        refusal: {description: Why the keys that are not listed are unavailable too. Only on the first page, $ref: '#/components/schemas/Refusal'}
     EntryState:
       description: >-
         `asking`: an acquire request to the store is in flight. `waiting`: queued. `releasing`: the store has not
@@ -2536,6 +2538,26 @@ components:
           minimum: 1
         limit: {$ref: '#/components/schemas/SemaphoreLimit'}
         shared: {$ref: '#/components/schemas/Shared'}
+        done: {description: The minimum hold is the record of a successful run. Absent otherwise, const: true}
+        transaction:
+          description: Only on PostgreSQL. The grant of `holder` has ended, but an open transaction still guards it
+          type: object
+          additionalProperties: false
+          properties:
+            pid: {description: The process ID of its database session. Absent if unknown, type: integer, minimum: 1}
+        refusal: {description: Why a key without a known holder cannot be acquired, $ref: '#/components/schemas/Refusal'}
+    Refusal:
+      description: The error that an acquisition would get
+      type: object
+      additionalProperties: false
+      required: [code, detail]
+      properties:
+        code: {$ref: '#/components/schemas/Code'}
+        detail: {description: The cause and what to do; the wording may change, type: string}
+    ProcessID:
+      description: The holder's process in its pod. Only for `exec` and the client libraries
+      type: integer
+      minimum: 1
     Occupancy:
       allOf: [{$ref: '#/components/schemas/OccupancyMembers'}]
       unevaluatedProperties: false
@@ -2547,6 +2569,7 @@ components:
         pod: {type: string}
         since: {oneOf: [{$ref: '#/components/schemas/Instant'}, {type: 'null'}]}
         note: {type: string}
+        pid: {$ref: '#/components/schemas/ProcessID'}
     SemaphoreLimit: {description: Only for a semaphore, type: integer, minimum: 2, maximum: 1000}
     Shared: {description: Only for a shared lock, const: true}
     Holders:
@@ -2572,6 +2595,7 @@ components:
         pod: {description: Empty if another program holds the lock, type: string}
         since: {oneOf: [{$ref: '#/components/schemas/Instant'}, {type: 'null'}]}
         note: {type: string}
+        pid: {$ref: '#/components/schemas/ProcessID'}
         fencing_token: {oneOf: [{$ref: '#/components/schemas/FencingToken'}, {type: 'null'}]}
         limit: {$ref: '#/components/schemas/SemaphoreLimit'}
         shared: {$ref: '#/components/schemas/Shared'}

@@ -80,5 +80,5 @@ func findLatestRun(ctx context.Context, sidecar *cli.Client, key store.Key) (lat
 // isRunOf reports whether lock is a done record of the key, with a known start.
 func isRunOf(key store.Key, lock api.StoredLock) bool {
 	job, _, _ := lock.Key.SplitRun()
-	return lock.Done && job == key && lock.LockInfo != nil && lock.Holder != nil && lock.Holder.Since != nil
+	return lock.LockInfo != nil && lock.Done && job == key && lock.Holder != nil && lock.Holder.Since != nil
 }

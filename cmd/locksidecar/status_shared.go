@@ -29,6 +29,7 @@ func printSeveralGrants(ctx context.Context, cmd *cobra.Command, sidecar *cli.Cl
 	for _, holder := range holders.Holders {
 		t.Add("holder", describeHolder(holder))
 	}
+	t.Add("next", suggest(cmd, "status", key, "--fencing-token=N")+"  # shows one grant")
 	t = append(t, nil, []string{"In this sidecar:"})
 	t = append(t, cli.EntriesTable(entries)...)
 	if err := t.Print(cmd.OutOrStdout()); err != nil {

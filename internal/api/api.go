@@ -4,10 +4,12 @@ package api
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/locksidecar/locksidecar/internal/base/duration"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -123,8 +125,7 @@ type Entry struct {
 
 // StoredLock is an element of GET /locks?all=true.
 type StoredLock struct {
-	Key  store.Key `json:"key"`
-	Done bool      `json:"done,omitempty"` // the record of a successful run
+	Key store.Key `json:"key"`
 	*LockInfo
 }
 
@@ -138,6 +139,21 @@ type LockInfo struct {
 	// Only for a semaphore or shared lock. Holder and ExpiresInMS describe one holder.
 	HolderCount int `json:"holder_count,omitempty"`
 	Sharing         // the lowest limit among the holders
+
+	Done        bool         `json:"done,omitempty"`        // the minimum hold is the record of a successful run
+	Transaction *Transaction `json:"transaction,omitempty"` // it guards Holder's grant, which has ended
+	Refusal     *Refusal     `json:"refusal,omitempty"`     // only if no holder is known
+}
+
+// Transaction is an open database transaction that keeps a key unavailable.
+type Transaction struct {
+	PID int `json:"pid,omitempty"` // of its session; 0 if unknown
+}
+
+// Refusal is the error response that an acquisition would get.
+type Refusal struct {
+	Code   string `json:"code"`
+	Detail string `json:"detail"`
 }
 
 // Holder is the public information about a lock's holder.
@@ -145,10 +161,18 @@ type Holder struct {
 	Pod   string `json:"pod"`
 	Since *Time  `json:"since"`
 	Note  string `json:"note"`
+	PID   int    `json:"pid,omitempty"` // of the client's process in that pod; 0 if unknown
 }
 
-// NewLockInfo converts a store's lock information to the wire format.
-func NewLockInfo(stored store.LockInfo) *LockInfo {
+// NewLockInfo converts a store's lock information to the wire format. Of all refusals, it
+// converts only the restart guard.
+func NewLockInfo(key store.Key, stored store.LockInfo) *LockInfo {
+	// A client may still hold a lock that the store has lost.
+	if store.IsRecovering(stored.Refusal) {
+		refusal := &Refusal{Code: "store_recovering", Detail: DescribeRestartGuard(stored.Refusal)}
+		return &LockInfo{State: store.LockUnknown, Refusal: refusal}
+	}
+
 	info := &LockInfo{State: cmp.Or(stored.State, store.LockUnknown)}
 	if info.State == store.LockUnknown {
 		return info
@@ -156,10 +180,25 @@ func NewLockInfo(stored store.LockInfo) *LockInfo {
 
 	info.ExpiresInMS = new(stored.ExpiresIn.Milliseconds())
 	info.QueueLength = &stored.QueueLength
-	info.Holder = NewHolder(stored.Holder)
+	info.Holder = NewHolder(stored.Holder, stored.Token)
 	info.HolderCount = stored.HolderCount
 	info.Sharing = NewSharing(stored.Limit)
+
+	_, _, isRun := key.SplitRun()
+	info.Done = isRun && stored.State == store.LockMinHold
+	if stored.Guarded {
+		info.Transaction = &Transaction{PID: stored.SessionPID}
+	}
 	return info
+}
+
+// DescribeRestartGuard explains an error for which [store.IsRecovering] is true.
+func DescribeRestartGuard(err error) string {
+	text := "the restart guard (LOCKSIDECAR_REDIS_RESTART_GUARD) allows no new locks after Redis may have lost data"
+	if guard, ok := errors.AsType[store.RestartGuardError](err); ok {
+		text += "; it ends in " + duration.Format(guard.Left)
+	}
+	return text
 }
 
 // Printable replaces control characters, which a terminal would interpret. Text from

@@ -36,7 +36,7 @@ func TestNewLockInfo(t *testing.T) {
 		},
 	}
 	for name, test := range tests {
-		if got := mustMarshal(t, NewLockInfo(test.stored)); string(got) != test.want {
+		if got := mustMarshal(t, NewLockInfo("k", test.stored)); string(got) != test.want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, test.want)
 		}
 	}

@@ -56,7 +56,7 @@ func NewHolders(key store.Key, grants []store.Grant, err error) *Holders {
 func NewKeyHolder(grant store.Grant) KeyHolder {
 	holder := KeyHolder{Sharing: NewSharing(grant.Limit)}
 	if grant.Holder != nil {
-		holder.Holder = *NewHolder(grant.Holder)
+		holder.Holder = *NewHolder(grant.Holder, grant.Token)
 	}
 	if grant.Fence > 0 {
 		holder.FencingToken = new(grant.Fence)
@@ -65,12 +65,12 @@ func NewKeyHolder(grant store.Grant) KeyHolder {
 }
 
 // NewHolder converts a holder's description, which may be nil, to the wire format.
-func NewHolder(stored *store.Holder) *Holder {
+func NewHolder(stored *store.Holder, token store.Token) *Holder {
 	if stored == nil {
 		return nil
 	}
 
-	holder := &Holder{Pod: Printable(stored.Pod), Note: Printable(stored.Note)}
+	holder := &Holder{Pod: Printable(stored.Pod), Note: Printable(stored.Note), PID: token.PID()}
 	if !stored.Since.IsZero() {
 		holder.Since = &Time{stored.Since.UTC()}
 	}

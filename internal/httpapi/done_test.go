@@ -28,7 +28,8 @@ func TestRunOnceByID(t *testing.T) {
 		if body := response.Body.String(); !strings.Contains(body, `"note":"n"},"expires_in_ms":86400000`) {
 			t.Errorf("body = %s, want the note and a retention of 24 h", body)
 		}
-		expect(t, remote, "GET /locks?all=true&prefix=mail@", 200, `{"locks":[{"key":"mail@a%40b","done":true,"state":"min_hold"`)
+		expect(t, remote, "GET /locks?all=true&prefix=mail@", 200, `{"locks":[{"key":"mail@a%40b","state":"min_hold"`)
+		expect(t, remote, "GET /locks?all=true&prefix=mail@", 200, `"done":true}]`)
 		expect(t, remote, "GET /locks?all=true&cursor=start&prefix=other", 200, `"locks":[]`)
 
 		expect(t, remote, "DELETE /done/mail", 404, `"code":"not_done"`)

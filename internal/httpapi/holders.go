@@ -68,22 +68,22 @@ func (h *handler) streamHolders(w http.ResponseWriter, r *http.Request, key stor
 // there is none or the store is slow.
 func (h *handler) successor(key store.Key, lost store.Fence) *api.Holder {
 	// The request keeps its usual timeout. A shorter one would count as a store failure.
-	found := make(chan *store.Holder, 1)
+	found := make(chan store.Grant, 1)
 	go func() {
 		grants, _ := h.Locks.Holders(context.Background(), key)
 
-		var newest *store.Holder
+		var newest store.Grant
 		for _, grant := range grants {
-			if grant.State == store.LockHeld && grant.Fence != lost {
-				newest = grant.Holder
+			if grant.State == store.LockHeld && (lost == 0 || grant.Fence != lost) {
+				newest = grant
 			}
 		}
 		found <- newest
 	}()
 
 	select {
-	case holder := <-found:
-		return api.NewHolder(holder)
+	case grant := <-found:
+		return api.NewHolder(grant.Holder, grant.Token)
 	case <-time.After(successorTimeout):
 		return nil
 	}

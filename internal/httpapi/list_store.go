@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -61,6 +62,9 @@ func (h *handler) listPage(w http.ResponseWriter, r *http.Request, cursor, prefi
 	for i, lock := range stored {
 		page.Locks[i] = wireStoredLock(lock)
 	}
+	if cursor == "" {
+		page.Refusal = h.refusalOfUnlistedKeys(r.Context())
+	}
 	if found.Next != "" {
 		page.NextCursor = cursorPrefix + base64.RawURLEncoding.EncodeToString([]byte(found.Next))
 	}
@@ -96,7 +100,13 @@ func (h *handler) listAll(w http.ResponseWriter, r *http.Request, prefix string)
 	if failure != nil && list.count == 0 && !outOfTime {
 		return scanProblem(failure)
 	}
-	list.finish(fmt.Sprintf(`,"complete":%t`, failure == nil && found.Next == ""))
+
+	members := fmt.Sprintf(`,"complete":%t`, failure == nil && found.Next == "")
+	if refusal := h.refusalOfUnlistedKeys(ctx); refusal != nil {
+		data, _ := json.Marshal(refusal) // cannot fail for the wire types
+		members += `,"refusal":` + string(data)
+	}
+	list.finish(members)
 	return nil
 }
 
@@ -106,8 +116,7 @@ func withPrefix(keys []store.Key, prefix string) []store.Key {
 }
 
 func wireStoredLock(lock locker.StoredLock) api.StoredLock {
-	_, _, isRun := lock.Key.SplitRun()
-	return api.StoredLock{Key: lock.Key, Done: isRun && lock.State == store.LockMinHold, LockInfo: api.NewLockInfo(lock.LockInfo)}
+	return api.StoredLock{Key: lock.Key, LockInfo: api.NewLockInfo(lock.Key, lock.LockInfo)}
 }
 
 func scanProblem(err error) error {

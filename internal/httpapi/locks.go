@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
@@ -29,7 +28,7 @@ func (h *handler) get(w http.ResponseWriter, r *http.Request, in *input) error {
 	}
 
 	// The store request can take seconds, so check the lock again afterwards.
-	queueLength := h.inspect(r, in.key).QueueLength
+	queueLength := h.inspect(r.Context(), in.key).QueueLength
 	grant, err = h.Locks.Acknowledge(in.key, handle)
 	if err != nil {
 		return h.withLockInfo(r, in.key, err)
@@ -110,28 +109,22 @@ func (h *handler) releaseMany(w http.ResponseWriter, r *http.Request, in *input)
 }
 
 // withLockInfo adds the key's state in the store to ErrNotHeld, and its current holder
-// to a loss. It returns other errors unchanged.
+// to a loss or to ErrOwnerMismatch. It returns other errors unchanged.
 func (h *handler) withLockInfo(r *http.Request, key store.Key, err error) error {
 	if lost, ok := errors.AsType[*locker.LostError](err); ok {
 		p := problemOf(err)
 		p.successor = h.successor(key, lost.Fence)
 		return p
 	}
+	if errors.Is(err, locker.ErrOwnerMismatch) {
+		p := problemOf(err)
+		p.successor = h.successor(key, 0)
+		return p
+	}
 	if !errors.Is(err, locker.ErrNotHeld) {
 		return err
 	}
-	return &problem{Code: "not_held", LockInfo: h.inspect(r, key)}
-}
-
-// inspect reads a key's state from the store. The result is only informational, so a
-// store error yields the state "unknown" instead of failing the request.
-func (h *handler) inspect(r *http.Request, key store.Key) *api.LockInfo {
-	info, err := h.Locks.Inspect(r.Context(), key)
-	if err != nil {
-		h.Log.Debug("cannot read the lock's holder from the store", "key", string(key), "err", err)
-		return &api.LockInfo{State: store.LockUnknown}
-	}
-	return api.NewLockInfo(info)
+	return &problem{Code: "not_held", LockInfo: h.inspect(r.Context(), key)}
 }
 
 // nonNil makes an empty list encode as [] instead of null.

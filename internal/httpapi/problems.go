@@ -16,9 +16,6 @@ import (
 // problemTypeURL followed by a code is a problem's type.
 const problemTypeURL = "https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#"
 
-const guardedDetail = "an earlier grant has ended, but an open database transaction still guards it; " +
-	"commit or end that transaction"
-
 // problem is an RFC 9457 error response. A handler can return one as an error; it only
 // has to set Code, and problemOf fills in the rest from problemTypes.
 type problem struct {
@@ -34,7 +31,7 @@ type problem struct {
 	*api.Loss
 	FreeWithinMS *int64 `json:"free_within_ms,omitempty"`
 
-	successor *api.Holder // the current holder of a lost lock
+	successor *api.Holder // the current holder of a lost lock, or of another worker's
 }
 
 // body returns the value to encode. A successor is reported as "holder", without the
@@ -82,11 +79,11 @@ func problemOf(err error) *problem {
 	p.Detail = cmp.Or(p.Detail, kind.detail)
 
 	if held, ok := errors.AsType[*locker.HeldError](err); ok {
-		p.LockInfo = api.NewLockInfo(held.LockInfo)
+		p.LockInfo = api.NewLockInfo(held.Key, held.LockInfo)
 		p.HeldHere = &held.HeldHere
-		if held.Guarded {
-			p.Detail = guardedDetail
-		}
+	}
+	if p.LockInfo != nil && p.Detail == "" {
+		p.Detail = explain(p.LockInfo)
 	}
 	if public, ok := errors.AsType[store.PublicError](err); ok {
 		p.Detail = public.PublicMessage()

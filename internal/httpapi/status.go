@@ -203,7 +203,7 @@ func newQueueStatus(e locker.Entry) *queueStatus {
 		WaitsForever: e.WaitsForever,
 	}
 	if e.Latest != nil {
-		status.LockInfo = api.NewLockInfo(e.Latest.LockInfo)
+		status.LockInfo = api.NewLockInfo(e.Key, e.Latest.LockInfo)
 		status.LockInfo.ExpiresInMS = nil // stale: the holder has probably renewed since
 	}
 	if e.Latest != nil && e.Position == 1 { // the response describes the first waiter's position

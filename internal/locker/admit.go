@@ -82,8 +82,9 @@ func (t *table) admit(ctx context.Context, r *Request) (admission, error) {
 
 // heldHereLocked describes a local exclusive holder, which needs no store request.
 func (t *table) heldHereLocked(holder *claim, now clock.Instant) *HeldError {
-	return &HeldError{HeldHere: true, LockInfo: store.LockInfo{
+	return &HeldError{Key: holder.Key, HeldHere: true, LockInfo: store.LockInfo{
 		State:     store.LockHeld,
+		Token:     holder.remote.Token(),
 		ExpiresIn: holder.ValidUntil.Sub(now),
 		Holder:    &store.Holder{Pod: t.cfg.Holder, Since: holder.AcquiredAt, Note: holder.Note},
 	}}
@@ -103,6 +104,7 @@ func (t *table) startAcquireLocked(ctx context.Context, r Request, now clock.Ins
 		Note:  r.Note,
 		Waits: r.Wait > 0,
 		Limit: r.Limit,
+		PID:   store.OwnerPID(r.Owner),
 	})
 	if err := t.checkLimitsLocked(c); err != nil {
 		return nil, err

@@ -40,6 +40,7 @@ var (
 // HeldError reports that another client holds the lock.
 type HeldError struct {
 	store.LockInfo
+	Key      store.Key
 	HeldHere bool // a holder is a client of this sidecar
 	TimedOut bool // the wait time elapsed
 	Done     bool // the run has succeeded; see Request.Once

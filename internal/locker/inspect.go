@@ -14,7 +14,8 @@ import (
 // listConcurrency is the number of Inspect requests that InspectAll has in flight.
 const listConcurrency = 64
 
-// Inspect reads the state of a lock from the store.
+// Inspect reads the state of a lock from the store. For a free key, Refusal also reports
+// that this sidecar refuses new locks.
 func (l *Locker) Inspect(ctx context.Context, key store.Key) (store.LockInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.cfg.StoreTimeout)
 	defer cancel()
@@ -22,7 +23,21 @@ func (l *Locker) Inspect(ctx context.Context, key store.Key) (store.LockInfo, er
 	start := time.Now()
 	info, err := l.store.Inspect(ctx, key)
 	l.cfg.Observer.Called("inspect", time.Since(start), err)
+	if err == nil && info.State == store.LockFree && info.Refusal == nil {
+		info.Refusal = l.table.refusalOfNewLocks()
+	}
 	return info, err
+}
+
+// refusalOfNewLocks returns ErrDraining, ErrShuttingDown, ErrTooManyLocks or nil.
+func (t *table) refusalOfNewLocks() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if t.refusal != nil {
+		return t.refusal
+	}
+	return t.checkLimitsLocked(&claim{})
 }
 
 // StoredLock is a lock in the store, held by any pod.

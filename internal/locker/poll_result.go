@@ -39,7 +39,7 @@ func (t *table) finishPoll(c *claim, step pollStep, result store.AcquireResult, 
 		c.setGrant(result.Fence, step.sent)
 	case c.Once && result.State == store.LockMinHold:
 		t.pollNextWaiterLocked(c, now) // its notification may be lost
-		return &HeldError{LockInfo: result.LockInfo, Done: true}
+		return &HeldError{Key: c.Key, LockInfo: result.LockInfo, Done: true}
 	case c.Wait == 0:
 		return t.heldErrorLocked(c, result.LockInfo)
 	default:
@@ -112,7 +112,7 @@ func (t *table) heldErrorLocked(c *claim, info store.LockInfo) *HeldError {
 		t.cfg.Log.Warn("the key's TTL exceeds the maximum: the store's clock stepped back, or another program set it",
 			"key", c.Key, "expires_in", info.ExpiresIn)
 	}
-	return &HeldError{LockInfo: info, HeldHere: t.holdsLocked(c.Key, t.cfg.Now())}
+	return &HeldError{Key: c.Key, LockInfo: info, HeldHere: t.holdsLocked(c.Key, t.cfg.Now())}
 }
 
 func (c *claim) isWaiter() bool { return c.state == stateAcquiring && c.Wait > 0 }

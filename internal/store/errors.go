@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"time"
 )
 
 // Definite refusals by a store.
@@ -48,6 +49,13 @@ func (e Public) Error() string { return string(e) }
 
 // PublicMessage implements [PublicError].
 func (e Public) PublicMessage() string { return string(e) }
+
+// RestartGuardError is the cause of an [Error] with ReasonRecovering.
+type RestartGuardError struct{ Left time.Duration }
+
+func (e RestartGuardError) Error() string {
+	return fmt.Sprintf("the server may have lost data and grants no locks for another %d ms", e.Left.Milliseconds())
+}
 
 // Reason classifies an Error. It is a metric label.
 type Reason string

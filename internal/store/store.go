@@ -71,6 +71,7 @@ type ClaimSpec struct {
 	Note  string        // free text, shown to other clients
 	Waits bool          // join the queue if the lock is held
 	Limit Limit
+	PID   int // of the client's process, shown to other clients; 0 if unknown
 
 	// Token adopts an existing claim, such as one of a previous process, in order to
 	// renew or release it. Fence is that claim's fencing token, if it is known. Release
@@ -178,8 +179,14 @@ type LockInfo struct {
 	HolderCount int
 
 	// Guarded means that a grant has ended, but still counts as a holder because an open
-	// transaction guards it. Only Acquire reports it. Holder then describes that grant.
-	Guarded bool
+	// transaction guards it. Holder then describes that grant. SessionPID identifies the
+	// database session of one such transaction, or is 0 if that is unknown.
+	Guarded    bool
+	SessionPID int
+
+	// Refusal is the error that an acquisition would get although the key has no holder, as
+	// during the restart guard. Only Inspect reports it.
+	Refusal error
 }
 
 // LockState says whether a lock is available.

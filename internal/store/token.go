@@ -2,14 +2,17 @@ package store
 
 import (
 	"crypto/rand"
+	"fmt"
+	"strconv"
 	"strings"
 )
 
 // A token is stored as "ls1/HOLDER/RANDOM", and a tombstone as "ls1/HOLDER/-STATE".
-// HOLDER can contain slashes.
+// HOLDER can contain slashes. "pid1234-" precedes RANDOM if the client's process is known.
 const (
 	tokenPrefix     = "ls1/"
 	tombstoneMarker = "-"
+	pidMarker       = "pid"
 )
 
 const redactedToken = "[token]"
@@ -22,6 +25,28 @@ type Token struct{ secret string }
 // that an operator who reads the store can see which pod holds the lock.
 func NewToken(holder string) Token {
 	return Token{tokenPrefix + holder + "/" + rand.Text()}
+}
+
+// NewToken returns a token for the claim. It includes the claim's PID, so that every store
+// and every earlier release keeps that without a field of its own.
+func (s ClaimSpec) NewToken(holder string) Token {
+	if s.PID <= 0 {
+		return NewToken(holder)
+	}
+	return Token{fmt.Sprintf("%s%s/%s%d-%s", tokenPrefix, holder, pidMarker, s.PID, rand.Text())}
+}
+
+// PID returns [ClaimSpec.PID] of the token's claim, or 0.
+func (t Token) PID() int {
+	last := t.secret[strings.LastIndexByte(t.secret, '/')+1:]
+	rest, marked := strings.CutPrefix(last, pidMarker)
+	digits, _, _ := strings.Cut(rest, "-")
+
+	pid, err := strconv.ParseUint(digits, 10, 31)
+	if !marked || err != nil || !strings.HasPrefix(t.secret, tokenPrefix) {
+		return 0
+	}
+	return int(pid)
 }
 
 // TokenFromStore wraps a value that was read from a store or a journal.

@@ -17,7 +17,7 @@ type claim struct {
 // Claim implements [store.Store].
 func (s *Store) Claim(spec store.ClaimSpec) store.Claim {
 	if spec.Token == (store.Token{}) {
-		spec.Token = store.NewToken(s.holder)
+		spec.Token = spec.NewToken(s.holder)
 	}
 	return &claim{spec: spec, process: s}
 }

@@ -22,8 +22,8 @@ func (s *Store) keysFrom(first store.Key) (keys []store.Key) {
 	s.server.mu.Lock()
 	defer s.server.mu.Unlock()
 
-	for key := range s.server.locks {
-		if key >= first {
+	for key, l := range s.server.locks {
+		if key >= first && len(l.holders) > 0 {
 			keys = append(keys, key)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // Backend stores records, and knows no lock rules. Its methods return the errors that they
-// name, or a [*store.Error]. It may also implement [Appender] and diagnosis.Reporter.
+// name, or a [*store.Error]. It may also implement [Appender], [GuardReader] and diagnosis.Reporter.
 type Backend interface {
 	// Load returns the latest committed record, and reads the store's clock. A missing record
 	// has version 0. The error can be store.ErrKeyConflict, as from [Decode].

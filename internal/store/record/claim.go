@@ -24,7 +24,7 @@ type claim struct {
 func (s *Store) Claim(spec store.ClaimSpec) store.Claim {
 	adopted := spec.Token != (store.Token{})
 	if !adopted {
-		spec.Token = store.NewToken(s.cfg.Holder)
+		spec.Token = spec.NewToken(s.cfg.Holder)
 	}
 	return &claim{s: s, spec: spec, adopted: adopted}
 }
@@ -59,6 +59,7 @@ func (c *claim) Acquire(ctx context.Context, minFence store.Fence) (store.Acquir
 	} else if err == nil || ticket == 0 && store.IsCertain(err) {
 		c.setWaiting(false)
 	}
+	c.s.addSession(ctx, c.spec.Key, &got.LockInfo)
 	return got.AcquireResult, err
 }
 

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -31,6 +32,7 @@ type Store struct {
 	admission admission
 	cleaner   cleaner
 	minHolds  minHoldRate
+	sessions  sync.Map // recent lookups of addSession, by key
 
 	hasWaiters chan struct{} // closed when the first claim has to wait
 	firstWait  func()        // closes hasWaiters
@@ -64,15 +66,6 @@ func New(c Config) *Store {
 	return s
 }
 
-// Inspect implements [store.Store].
-func (s *Store) Inspect(ctx context.Context, key store.Key) (store.LockInfo, error) {
-	info, err := do(ctx, s, key, &request{readOnly: true}, func(st *step) (store.LockInfo, error) { return st.info(), nil })
-	if errors.Is(err, store.ErrKeyConflict) {
-		return store.LockInfo{State: store.LockUnknown}, nil
-	}
-	return info, err
-}
-
 // Holders implements [store.HolderReader].
 func (s *Store) Holders(ctx context.Context, key store.Key) ([]store.Grant, error) {
 	if !s.cfg.SendsNotifications {
@@ -102,13 +95,8 @@ func (s *Store) Scan(ctx context.Context, cursor string) (store.KeyPage, error) 
 	records, next, err := s.cfg.Backend.List(ctx, cursor)
 	s.noteFailure(err)
 
-	page := store.KeyPage{Next: next}
-	for _, r := range records {
-		if len(r.Holders) > 0 {
-			page.Keys = append(page.Keys, r.Key)
-		}
-	}
-	return page, err
+	keys, guardsErr := s.occupiedKeys(ctx, records)
+	return store.KeyPage{Keys: keys, Next: next}, cmp.Or(err, guardsErr)
 }
 
 // Ping implements [store.Store].

@@ -38,7 +38,7 @@ type claim struct {
 // Claim implements [store.Store].
 func (s *Store) Claim(spec store.ClaimSpec) store.Claim {
 	if spec.Token == (store.Token{}) {
-		spec.Token = store.NewToken(s.config.Holder)
+		spec.Token = spec.NewToken(s.config.Holder)
 	}
 	return &claim{store: s, spec: spec, renewalKeys: s.renewalKeys(spec.Key), note: spec.Note}
 }

@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -60,8 +59,7 @@ func (r reply) statusError() error {
 	var command, text string
 	switch {
 	case r.status == "recovering" && r.scan(&ms):
-		cause := fmt.Errorf("the server may have lost data and grants no locks for another %d ms", ms)
-		return notExecuted(store.ReasonRecovering, cause)
+		return restartGuardError(ms)
 	case r.status == "guard_mismatch" && r.scan(&ms):
 		return notExecuted(store.ReasonFailed, &GuardError{Theirs: strconv.FormatInt(ms, 10)})
 	case r.status == "rejected" && r.scan(&command, &text):
@@ -69,6 +67,10 @@ func (r reply) statusError() error {
 	default:
 		return errMalformedReply
 	}
+}
+
+func restartGuardError(leftMS int64) error {
+	return notExecuted(store.ReasonRecovering, store.RestartGuardError{Left: fromMillis(leftMS)})
 }
 
 // acquireResult parses the reply of the acquire script.

@@ -85,7 +85,14 @@ func (s *Store) Inspect(ctx context.Context, key store.Key) (store.LockInfo, err
 	}
 
 	info, _, err := r.lockInfo()
-	return info, err
+	if err != nil {
+		return info, err
+	}
+
+	if guardLeft, _ := r.fields[len(r.fields)-1].(int64); guardLeft > 0 && info.State == store.LockFree {
+		info.Refusal = restartGuardError(guardLeft)
+	}
+	return info, nil
 }
 
 // Break implements [store.Store].

@@ -42,7 +42,7 @@ type claim struct {
 func (s *Store) Claim(spec store.ClaimSpec) store.Claim {
 	c := &claim{spec: spec, store: s, fence: spec.Fence}
 	if spec.Token == (store.Token{}) {
-		c.spec.Token = store.NewToken(s.holder)
+		c.spec.Token = spec.NewToken(s.holder)
 		c.beginAttempt()
 		return c
 	}

@@ -14,6 +14,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -176,12 +177,26 @@ func (s *Store) Inspect(ctx context.Context, key store.Key) (store.LockInfo, err
 	result, votes := p.mostCommon(response.succeeded)
 	info := result.LockInfo
 	if votes < s.majority {
-		info = store.LockInfo{State: store.LockUnknown}
+		info = store.LockInfo{State: store.LockUnknown, Refusal: errDisagreement}
 	}
 	for _, r := range p.responses {
 		info.QueueLength = max(info.QueueLength, r.QueueLength)
+		if info.State == store.LockFree {
+			info.Refusal = cmp.Or(info.Refusal, r.Refusal)
+		}
+	}
+
+	// The restart guard of a node matters only if the other free nodes are no majority.
+	if p.majority(func(r response) bool { return r.succeeded() && r.State == store.LockFree && r.Refusal == nil }) {
+		info.Refusal = nil
 	}
 	return info, nil
+}
+
+var errDisagreement = &store.Error{
+	Reason:  store.ReasonNoQuorum,
+	Certain: true,
+	Err:     store.Public("the servers that responded disagree about the holder; retry, and check that all servers are reachable"),
 }
 
 func (s *Store) inspectRequest(key store.Key) request {

@@ -13,6 +13,22 @@ import (
 
 // holderCases cover [store.HolderReader] and breaking one of several holders.
 var holderCases = []testCase{
+	{"every view has the process of a holder", func(t *test) {
+		const pid = 4711
+		for _, limit := range []store.Limit{store.Exclusive, store.Shared} {
+			holder := t.claim(0, store.ClaimSpec{Limit: limit, PID: pid})
+			t.wantGranted(holder)
+
+			info, err := t.Stores[1].Inspect(t.context(), key)
+			refusal := t.acquire(t.claim(1, store.ClaimSpec{}))
+			got := []int{info.Token.PID(), refusal.Token.PID(), t.wantHolders(holder)[0].Token.PID()}
+			if err != nil || !slices.Equal(got, []int{pid, pid, pid}) {
+				t.Errorf("PIDs of Inspect, Acquire and Holders = %v, %v; want %d", got, err, pid)
+			}
+			t.release(holder, 0, nil)
+			t.wantFree(key)
+		}
+	}},
 	{"holders are described in the order of their fences", func(t *test) {
 		for _, limits := range [][]store.Limit{{store.Exclusive}, {store.Shared, store.Shared, store.Shared}} {
 			t.wantHolders()

@@ -1,8 +1,11 @@
 -- Describes the lock.
 --
--- Replies: see info_reply
+-- Replies: see info_reply; the last element is the rest of the restart guard in ms, or 0
 
 local lock = load_lock(redis.call('GET', lock_key))
-pcall(check_guard) -- starts the guard period on a server that has lost its data
+local checked, refusal = pcall(check_guard) -- starts the guard period on a server that has lost its data
 require_master()
-return info_reply(lock, read_record(), 0)
+
+local reply = info_reply(lock, read_record(), 0)
+reply[#reply + 1] = checked and refusal and refusal[3] == 'recovering' and refusal[4] or 0
+return reply

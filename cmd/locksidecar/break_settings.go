@@ -1,0 +1,71 @@
+package main
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/locksidecar/locksidecar/internal/cli"
+	"github.com/locksidecar/locksidecar/internal/config"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+const inMemoryAdvice = "in-memory locks cannot be broken from another process; use unlock --force, or restart the sidecar"
+
+// runningSidecar is the part of GET / that says where to run break.
+type runningSidecar struct {
+	Holder  string `json:"holder"`
+	Backend string `json:"backend"`
+}
+
+// missingSettingsError explains how to run break with a sidecar's settings.
+func missingSettingsError(cmd *cobra.Command, key store.Key) error {
+	running := findRunningSidecar(cmd)
+	if running.Backend == config.KindMemory {
+		return exitErrorf(exitConfig, inMemoryAdvice)
+	}
+
+	pod := "POD"
+	if namespace, name, ok := strings.Cut(running.Holder, "/"); ok {
+		pod = "-n " + shellQuote(namespace) + " " + shellQuote(name)
+	}
+	arguments := commandLine("break", string(key), changedFlags(cmd, "all", "dead", "fencing-token", "output", "yes"))
+
+	lines := []string{
+		"the store's settings are not in this environment; nothing was changed",
+		"break connects to the store itself, so that an application cannot use its sidecar to revoke the locks of other pods.",
+	}
+	if running.Backend != "" {
+		lines = append(lines, "The running sidecar uses: "+describeStore(running.Backend))
+	}
+	lines = append(lines,
+		"Run break with the sidecar's settings. In a pod:",
+		"  kubectl exec -it "+pod+" -c locksidecar -- /locksidecar "+arguments,
+		"For a systemd service:",
+		"  sudo systemd-run --pty --quiet --collect -p EnvironmentFile=/etc/locksidecar.env locksidecar "+arguments,
+	)
+	return exitErrorf(exitConfig, "%s", strings.Join(lines, "\n"))
+}
+
+// findRunningSidecar returns the zero value if no sidecar responds.
+func findRunningSidecar(cmd *cobra.Command) (running runningSidecar) {
+	sidecar, err := newClient(cmd)
+	if err != nil {
+		return running
+	}
+
+	ctx, cancel := sidecar.WithTimeout(cmd.Context(), cli.ResponseTimeout)
+	defer cancel()
+	_, _ = sidecar.Call(ctx, http.MethodGet, "/", nil, &running)
+	return running
+}
+
+// describeStore completes a store's topology, which for Redis names only the mode.
+func describeStore(topology string) string {
+	switch kind, _, _ := strings.Cut(topology, " "); kind {
+	case config.KindKubernetes, config.KindPostgres, config.KindEtcd:
+		return cli.Printable(topology)
+	}
+	return "Redis, " + cli.Printable(topology)
+}

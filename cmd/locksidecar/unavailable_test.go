@@ -1,0 +1,92 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+func TestEveryCommandNamesTheRestartGuard(t *testing.T) {
+	t.Parallel()
+	const guard = "REDIS_RESTART_GUARD=1h"
+	for name, settings := range map[string]func(*testing.T) []string{
+		"single": func(t *testing.T) []string {
+			return []string{"REDIS_MODE=single", "REDIS_ADDRS=" + redistest.Start(t).Addr(), guard}
+		},
+		"redlock": func(t *testing.T) []string { return redlockSettings(redistest.Config{}.StartMany(t, 3), guard) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			settings := settings(t)
+			p := startPod(t, settings...)
+			p.awaitRefusal("k", "store_recovering")
+
+			p.cli().want(exitNotAcquired, "status k", "unavailable: the restart guard", "locksidecar wait --store")
+			p.cli().want(0, "ls --all", "unavailable too: the restart guard")
+			p.cli(settings...).want(exitNotAcquired, "break k --yes", "unavailable: the restart guard")
+		})
+	}
+}
+
+func TestStatusOfRedlockCountsOnlyServersThatGrant(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Config{}.StartMany(t, 3)
+	p := startPod(t, redlockSettings(servers, "REDIS_RESTART_GUARD=1h")...)
+	p.awaitRefusal("k", "store_recovering")
+
+	for _, server := range servers[:2] {
+		var marker string
+		verify.Eventually(t, "the guard has begun", func() bool {
+			marker, _ = server.Get("lock:#guard")
+			return marker != ""
+		})
+		server.Do("SET", "lock:#guard", marker[:strings.LastIndex(marker, " ")]+" 0") // it began long ago
+	}
+	p.await(404, "free", "GET /locks/k")
+
+	// Two servers have no holder, but one of them may have lost its vote.
+	servers[0].Do("SET", "lock:k", "ls1/shop/web-1/vote", "PX", 600_000)
+	verify.Eventually(t, "the response names the restart guard", func() bool {
+		return strings.Contains(p.request("GET k").body, `"refusal":{"code":"store_recovering"`)
+	})
+}
+
+func TestStatusNamesOtherRefusals(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t)
+	p := startOnRedis(t, r, "MAX_HELD=1")
+
+	r.Do("CONFIG", "SET", "maxmemory", "1")
+	verify.Eventually(t, "the sidecar notices", func() bool { return strings.Contains(p.request("GET /readyz").body, "write_refused") })
+	p.cli().want(exitNotAcquired, "status k", "unavailable: the store refuses writes")
+	r.Do("CONFIG", "SET", "maxmemory", "0")
+	p.cli().want(exitNotAcquired, "status k", "state  free")
+
+	p.awaitGrant("other")
+	p.cli().want(exitNotAcquired, "status k", "unavailable: too many locks", "LOCKSIDECAR_MAX_HELD", "locksidecar ls")
+}
+
+func TestStatusOfLostLockDescribesTheKey(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t)
+	p := startOnRedis(t, r)
+	p.cli().want(0, "lock k --ttl 3s")
+	r.Do("SET", "lock:k", "ls1/shop/web-1/-min_hold", "PX", 600_000)
+
+	p.await(410, "lost", "GET /locks/k")
+	p.cli().want(exitLost, "status k", "until its minimum hold ends", "locksidecar break k")
+}
+
+func TestCommandLineSurvivesAShell(t *testing.T) {
+	for key, want := range map[string]string{
+		"orders/42":  "break orders/42 --yes",
+		"it's $(id)": `break 'it'\''s $(id)' --yes`,
+		"-k":         "break --yes -- -k",
+	} {
+		if got := commandLine("break", key, []string{"--yes"}); got != want {
+			t.Errorf("commandLine(%q) = %s, want %s", key, got, want)
+		}
+	}
+}

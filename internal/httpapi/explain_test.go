@@ -1,0 +1,90 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+func TestViewsNameTheHoldersProcess(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, remote *handler) {
+		const pid = `"pid":4711`
+		expect(t, remote, "POST /locks/k?owner=py-4711-5f3a", 201, "")
+
+		expect(t, local, "GET /locks/k", 404, pid)
+		expect(t, local, "POST /locks/k", 409, pid)
+		expect(t, local, "POST /locks/k?wait=1s", 409, pid)
+		expect(t, local, "GET /locks?all=true", 200, pid)
+		expect(t, local, "GET /holders/k", 200, pid)
+		expect(t, remote, "POST /locks/k", 409, pid)
+		expect(t, remote, "GET /locks/k?owner=other", 409, pid)
+
+		expect(t, remote, "POST /locks/other?owner=worker-3-a", 201, "")
+		expect(t, local, "GET /locks/other", 404, `"note":""}`)
+	})
+}
+
+func TestProblemsSayWhyAKeyIsUnavailable(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, remote *handler) {
+		expect(t, remote, "POST /locks/reserved?min_hold=1m", 201, "")
+		expect(t, remote, "DELETE /locks/reserved", 204, "")
+		expect(t, remote, "POST /locks/job?id=1", 201, "")
+		expect(t, remote, "DELETE /locks/job?id=1&done=true", 204, "")
+		expect(t, remote, "POST /locks/pool?limit=2", 201, "")
+		expect(t, remote, "POST /locks/pool?limit=2", 201, "")
+
+		for key, reason := range map[string]string{
+			"reserved": "until its minimum hold ends",
+			"job@1":    `"done":true`,
+			"pool":     "its limit of 2 holders is reached",
+		} {
+			expect(t, local, "GET /locks/"+key, 404, reason)
+			expect(t, local, "POST /locks/"+key, 409, reason)
+		}
+
+		local.Locks.Drain()
+		expect(t, local, "GET /locks/unused", 404, `"refusal":{"code":"draining"`)
+		expect(t, local, "GET /locks?all=true", 200, `"refusal":{"code":"draining"`)
+		expect(t, local, "GET /locks?all=true&cursor=start", 200, `"refusal":{"code":"draining"`)
+	})
+}
+
+// fixedState is a store whose keys all have one state.
+type fixedState struct {
+	Locks
+	info store.LockInfo
+	err  error
+}
+
+func (f fixedState) Inspect(context.Context, store.Key) (store.LockInfo, error) { return f.info, f.err }
+
+func TestRefusalsAreNotCalledFree(t *testing.T) {
+	refusing := func(err error) store.LockInfo { return store.LockInfo{State: store.LockFree, Refusal: err} }
+	guard := &store.Error{Reason: store.ReasonRecovering, Err: store.RestartGuardError{Left: 5 * time.Second}}
+	full := &store.Error{Reason: store.ReasonWriteRefused, Err: errors.New("private detail")}
+
+	for name, test := range map[string]struct {
+		stored      fixedState
+		state, want string
+	}{
+		"restart guard": {fixedState{info: refusing(guard)}, "unknown", "it ends in 5s"},
+		"full store":    {fixedState{info: refusing(full)}, "unknown", `"refusal":{"code":"store_write_refused"`},
+		"failed read":   {fixedState{err: &store.Error{Reason: store.ReasonTimeout}}, "unknown", `"refusal":{"code":"store_unavailable"`},
+		"not a lock":    {fixedState{info: store.LockInfo{State: store.LockUnknown}}, "unknown", `"refusal":{"code":"key_conflict"`},
+		"own limit":     {fixedState{info: refusing(locker.ErrTooManyLocks)}, "free", "LOCKSIDECAR_MAX_HELD"},
+		"transaction":   {fixedState{info: store.LockInfo{State: store.LockHeld, Guarded: true, SessionPID: 7}}, "held", `"transaction":{"pid":7}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+				test.stored.Locks = local.Locks
+				local.Locks = test.stored
+				expect(t, local, "GET /locks/k", 404, `"state":"`+test.state+`"`)
+				expect(t, local, "GET /locks/k", 404, test.want)
+			})
+		})
+	}
+}
