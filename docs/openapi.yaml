@@ -1798,7 +1798,7 @@ components:
               value:
                 {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#not_found',
                  title: 'unknown path', status: 404,
-                 detail: 'locks are at /locks/KEY; probes and metrics are on the admin port (LOCKSIDECAR_ADMIN_LISTEN)',
+                 detail: 'POST /locks/KEY acquires a lock, and DELETE /locks/KEY releases it; probes and metrics are on the admin port (LOCKSIDECAR_ADMIN_LISTEN)',
                  code: not_found}
         text/plain:
           schema: {$ref: '#/components/schemas/ShellLines'}
@@ -1821,7 +1821,8 @@ components:
             method:
               value:
                 {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#method_not_allowed',
-                 title: 'method not allowed', status: 405, detail: 'this path accepts DELETE, GET, HEAD, PATCH, POST',
+                 title: 'method not allowed', status: 405, detail: 'this path accepts DELETE, GET, HEAD, PATCH, POST;
+                   POST /locks/KEY acquires a lock, and DELETE /locks/KEY releases it',
                  code: method_not_allowed}
         text/plain:
           schema: {$ref: '#/components/schemas/ShellLines'}

@@ -61,10 +61,11 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// flagsOfOtherTools maps the names that users know from flock and timeout to ours.
+// flagsOfOtherTools maps the names that users know from other tools to ours.
 var flagsOfOtherTools = map[string][]string{
 	"timeout": {"wait", "max-hold", "max"},
 	"no-wait": {"nonblock"},
+	"force":   {"yes"},
 }
 
 // commandsOfOtherTools maps the names that users try to what they should run.
@@ -75,6 +76,8 @@ var commandsOfOtherTools = map[string]string{
 	"run":     "locksidecar exec KEY -- CMD",
 	"acquire": "locksidecar lock KEY",
 	"release": "locksidecar unlock KEY",
+	"renew":   "locksidecar extend KEY",
+	"revoke":  "locksidecar break KEY",
 }
 
 // suggestCommand adds the right command to the error about an unknown one.
@@ -83,4 +86,17 @@ func suggestCommand(cmd *cobra.Command, args []string, err error) error {
 		return fmt.Errorf("%w; run: %s", err, commandsOfOtherTools[args[0]])
 	}
 	return err
+}
+
+// oneKey accepts exactly one argument, the key.
+func oneKey(cmd *cobra.Command, args []string) error {
+	switch {
+	case len(args) == 0:
+		return errors.New("the key is missing; to list the keys in use, run: locksidecar ls --all")
+	case cmd.ArgsLenAtDash() == 1 && len(args) > 1:
+		return fmt.Errorf("%s runs no command; to hold a lock while one runs, use: locksidecar exec KEY -- CMD", cmd.Name())
+	case len(args) > 1:
+		return fmt.Errorf("expected one key, but got %d arguments; quote a key that contains spaces", len(args))
+	}
+	return nil
 }

@@ -27,10 +27,10 @@ func TestAdminEndpoints(t *testing.T) {
 		{"GET /readyz", Health{Warnings: []string{"evicts", "no persistence"}}, false, 200, "ok\nwarning: evicts\nwarning: no persistence\n"},
 		{"HEAD /readyz", Health{}, false, 200, "ok\n"}, // net/http discards the body
 		{"POST /metrics", Health{}, false, 405, "method not allowed; use GET\n"},
-		{"GET /", Health{}, false, 404, "404 page not found\n"},
-		{"GET /locks/k", Health{}, false, 404, "404 page not found\n"},
-		{"POST /quit", Health{}, false, 404, "404 page not found\n"},
-		{"GET /debug/pprof/", Health{}, false, 404, "404 page not found\n"},
+		{"GET /", Health{}, false, 404, adminNotFound + "\n"},
+		{"GET /locks/k", Health{}, false, 404, adminNotFound + "\n"},
+		{"POST /quit", Health{}, false, 404, adminNotFound + "\n"},
+		{"GET /debug/pprof/", Health{}, false, 404, adminNotFound + "\n"},
 	} {
 		cfg := AdminConfig{
 			Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "metrics") }),

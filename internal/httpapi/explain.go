@@ -80,5 +80,7 @@ func explain(info *api.LockInfo) string {
 	return ""
 }
 
+const lockRoutesHint = "POST /locks/KEY acquires a lock, and DELETE /locks/KEY releases it"
+
 const guardedDetail = "an earlier grant has ended, but an open database transaction still guards it; " +
 	"commit or end that transaction"

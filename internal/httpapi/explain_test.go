@@ -88,3 +88,13 @@ func TestRefusalsAreNotCalledFree(t *testing.T) {
 		})
 	}
 }
+
+func TestTypicalMistakesLeadToTheCure(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		expect(t, local, "GET /locks/k", 404, "send POST")
+		expect(t, local, "DELETE /locks/typo", 404, "misspelled")
+		expect(t, local, "PUT /locks/k", 405, "POST /locks/KEY acquires")
+		expect(t, local, "POST /locks?key=k", 405, "POST /locks/KEY acquires")
+		expect(t, local, "POST /unlock/k", 404, "DELETE /locks/KEY releases")
+	})
+}

@@ -124,7 +124,16 @@ func (h *handler) withLockInfo(r *http.Request, key store.Key, err error) error 
 	if !errors.Is(err, locker.ErrNotHeld) {
 		return err
 	}
-	return &problem{Code: "not_held", LockInfo: h.inspect(r.Context(), key)}
+
+	p := &problem{Code: "not_held", LockInfo: h.inspect(r.Context(), key)}
+	p.Detail = explain(p.LockInfo)
+	if p.Detail == "" && p.State == store.LockFree {
+		p.Detail = "nobody holds it; it has ended, or the key is misspelled"
+		if r.Method == http.MethodGet {
+			p.Detail = "nobody holds it; to acquire it, send POST instead of GET"
+		}
+	}
+	return p
 }
 
 // nonNil makes an empty list encode as [] instead of null.

@@ -406,7 +406,7 @@ var problemTypes = []problemType{
 		code:   "not_found",
 		status: http.StatusNotFound,
 		title:  "unknown path",
-		detail: "locks are at /locks/KEY; probes and metrics are on the admin port (LOCKSIDECAR_ADMIN_LISTEN)",
+		detail: lockRoutesHint + "; probes and metrics are on the admin port (LOCKSIDECAR_ADMIN_LISTEN)",
 	},
 	{
 		code:   "method_not_allowed",

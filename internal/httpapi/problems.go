@@ -81,9 +81,7 @@ func problemOf(err error) *problem {
 	if held, ok := errors.AsType[*locker.HeldError](err); ok {
 		p.LockInfo = api.NewLockInfo(held.Key, held.LockInfo)
 		p.HeldHere = &held.HeldHere
-	}
-	if p.LockInfo != nil && p.Detail == "" {
-		p.Detail = explain(p.LockInfo)
+		p.Detail = cmp.Or(p.Detail, explain(p.LockInfo))
 	}
 	if public, ok := errors.AsType[store.PublicError](err); ok {
 		p.Detail = public.PublicMessage()

@@ -1,0 +1,29 @@
+package main
+
+import "testing"
+
+func TestTypicalMistakesLeadToTheCure(t *testing.T) {
+	t.Parallel()
+	user := startPod(t, "REDIS_MODE=memory").cli()
+	user.want(0, "lock job")
+
+	for _, mistake := range []struct {
+		line string
+		code int
+		cure string
+	}{
+		{"status", exitUsage, "locksidecar ls --all"},
+		{"ls job", exitUsage, "locksidecar status job"},
+		{"lock job -- echo hi", exitUsage, "locksidecar exec KEY -- CMD"},
+		{"lock my job", exitUsage, "quote a key"},
+		{"lock job --timeout 3s", exitUsage, "or --wait?"},
+		{"lock job", exitNotAcquired, "pass --wait"},
+		{"release job", exitUsage, "unlock"},
+		{"unlock typo", exitNotAcquired, "misspelled"},
+		{"break job --force", exitUsage, "did you mean --yes?"},
+		{"break typo --yes", exitConfig, "no holder of this key"},
+		{"status job --direct", exitConfig, "omit --direct"},
+	} {
+		user.want(mistake.code, mistake.line, mistake.cure)
+	}
+}
