@@ -41,7 +41,7 @@ func TestUsageErrors(t *testing.T) {
 	}
 
 	c := commander{t, []string{"URL=https://user:hunter2hunter2@localhost"}, nil}
-	c.want(exitUsage, "lock", "fencing_token=\n(exit 64)\n", "received 0", "Usage: locksidecar lock KEY", "--help\n")
+	c.want(exitUsage, "lock", "fencing_token=\n(exit 64)\n", "the key is missing", "Usage: locksidecar lock KEY", "--help\n")
 	c.want(exitUsage, "exec -n -w 5s k -- true", "nonblock wait")
 	c.want(exitUsage, "-- now", "unexpected arguments after --")
 	c.want(exitUsage, "help nonsense", "unknown command")
