@@ -1,0 +1,7 @@
+// Package fleet tests how each store treats many sidecars, dead sidecars and a slow or broken
+// server. One list of scenarios, in scenarios_test.go, runs the binary against all five stores.
+//
+// Run it with `make test-fleet`. To select a store and a scenario:
+//
+//	go -C test test ./fleet -v -run '/etcd/killed'
+package fleet
