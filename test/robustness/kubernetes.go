@@ -45,7 +45,7 @@ func startKubernetes(t *testing.T, s scenario) *deployment {
 		link := faultproxy.StartLink(t, faultproxy.LinkConfig{
 			Listen:    "127.0.0.1:0", // the address in the server's certificate
 			Upstreams: []string{strings.TrimPrefix(proxy.URL, "https://")},
-			Protocol:  eachWrite,
+			Protocol:  faultproxy.EachWrite,
 			RoundTrip: s.roundTrip,
 		})
 

@@ -1,7 +1,6 @@
 package robustness
 
 import (
-	"bufio"
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
@@ -45,19 +44,12 @@ func postgresDeployment(t *testing.T, s scenario, servers postgresServers, addr 
 		link := faultproxy.StartLink(t, faultproxy.LinkConfig{
 			Listen:    host + ":0",
 			Upstreams: []string{addr},
-			Protocol:  eachWrite,
+			Protocol:  faultproxy.EachWrite,
 			RoundTrip: s.roundTrip,
 		})
 		return []*faultproxy.Link{link}, []string{"POSTGRES_URL=" + postgrestest.URL(link.Addr())}
 	}
 	return d
-}
-
-// eachWrite is a [faultproxy.Protocol] that counts whatever arrives together as one request.
-func eachWrite(r *bufio.Reader) (raw []byte, isRequest bool, err error) {
-	raw = make([]byte, r.Size())
-	n, err := r.Read(raw)
-	return raw[:n], true, err
 }
 
 func restartPostgres(b *testbed, s step) {

@@ -11,6 +11,13 @@ import (
 // Protocol reads one message from a client and reports whether it is a request.
 type Protocol func(*bufio.Reader) (raw []byte, isRequest bool, err error)
 
+// EachWrite is a Protocol that counts whatever arrives together as one request.
+func EachWrite(r *bufio.Reader) (raw []byte, isRequest bool, err error) {
+	raw = make([]byte, r.Size())
+	n, err := r.Read(raw)
+	return raw[:n], true, err
+}
+
 // RESP is the Protocol of Redis. Every command is a request.
 func RESP(r *bufio.Reader) (raw []byte, isRequest bool, err error) {
 	raw, _, err = readValue(r)
