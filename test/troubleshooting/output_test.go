@@ -12,6 +12,8 @@ var variables = []*regexp.Regexp{
 	regexp.MustCompile(`()\d{4}-\d\d-\d\dT[\d:.]+Z`),
 	regexp.MustCompile(`(sidecar uses: ).*`),
 	regexp.MustCompile(`()\b(?:127\.0\.0\.1|localhost):\d+`),
+	regexp.MustCompile(`((?:still trying|store): the store ).*; check that .*`),
+	regexp.MustCompile(`(exec-)\d+-\w{4}`),
 	regexp.MustCompile(`(renewals +)\d+`),
 	regexp.MustCompile(`()\b(?:[\d.]+(?:h|ms|m|s))+\b`),
 }

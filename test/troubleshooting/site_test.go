@@ -22,6 +22,8 @@ type site struct {
 	pods        map[string]*pod
 	steps       []step            // those that have not run yet
 	identifiers map[string]string // the real values of those on the page
+
+	last *sidecartest.Process // of the latest step
 }
 
 // pod is a running sidecar.
@@ -72,6 +74,7 @@ func (s *site) start() (finish func()) {
 	step := s.steps[0]
 	s.steps = s.steps[1:]
 	process := s.launch(s.pods["web-0"], "exec 2>&1\n"+s.shellFunctions()+s.localize(step.command))
+	s.last = process
 
 	return func() {
 		s.Helper()

@@ -1,0 +1,42 @@
+package troubleshooting
+
+import (
+	"net/http"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
+)
+
+func init() {
+	register(
+		walkThrough{heading: "It waits for a holder", run: waitForHolder},
+		walkThrough{heading: "The store does not respond", run: waitForStore},
+		walkThrough{heading: "The sidecar is not running", run: waitForSidecar},
+	)
+}
+
+func waitForHolder(s *site) {
+	s.startPod("web-0")
+	holder := s.startPod("web-1")
+	holder.Must(http.StatusCreated, "POST", "/locks/report", "")
+
+	finish := s.start()
+	s.last.Await("waiting for the lock")
+	holder.Must(http.StatusNoContent, "DELETE", "/locks/report", "")
+	finish()
+}
+
+func waitForStore(s *site) {
+	_, link := s.startPodBehindLink()
+	link.Set(hung)
+
+	finish := s.start()
+	s.last.Await("still trying")
+	link.Set(faultproxy.Condition{})
+	finish()
+	s.wantAddressSetting()
+}
+
+func waitForSidecar(s *site) {
+	s.startPod("web-0").Kill()
+	s.follow()
+}
