@@ -98,11 +98,16 @@ func wantHandOver(t *testing.T, took time.Duration) {
 func manySidecars(t *testing.T, start storeKind) {
 	s := start(t, oneServer)
 	holder := s.start()
-	standbys := s.startMany(100)
 	grant := holder.acquire(key, defaultTTL)
 
+	// Each sidecar joins when it has started, so the arrivals follow the speed of the machine.
 	q := newQueue(t)
-	q.join(standbys...)
+	var standbys []*sidecar
+	for range 100 {
+		p := s.start()
+		q.join(p)
+		standbys = append(standbys, p)
+	}
 	q.awaitPolls(1, standbys...)
 	q.serve(holder, grant)
 }
