@@ -47,6 +47,17 @@ var (
 	expectHungShard = append(expect("hung-", history.Counts{history.Failures: 1000}), expectIsolation...)
 )
 
+// The minimums of TestLiveness and TestMixedVersions.
+var (
+	expectLiveness = append(
+		expect("held-", history.Counts{history.Survivors: 3}),
+		expect("bystander", history.Counts{history.LaterBystanders: 12})...)
+
+	expectMixedVersions = expect("", history.Counts{history.ToOld: 6, history.FromOld: 6})
+
+	expectMixedQueue = expect(queueKey, history.Counts{history.ToOld: 1, history.FromOld: 1})
+)
+
 // jobMinimums apply to the 21 ticks of TestScheduledJobs. The first run of seven is made to
 // fail, and that of another seven is killed.
 var jobMinimums = history.Counts{

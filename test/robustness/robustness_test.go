@@ -101,8 +101,12 @@ func testScenario(t *testing.T, s scenario) {
 
 	h := run(t, s)
 	t.Log(h.Summary())
+	logged := make(map[string]bool)
 	for _, w := range h.Workloads {
-		t.Logf("%s*: %v", w.KeyPrefix, h.Counts(w.KeyPrefix))
+		if !logged[w.KeyPrefix] {
+			t.Logf("%s*: %v", w.KeyPrefix, h.Counts(w.KeyPrefix))
+		}
+		logged[w.KeyPrefix] = true
 	}
 	for _, check := range history.Checks {
 		if found := check.Run(h); len(found) > 0 {
@@ -128,6 +132,17 @@ func selectedStores(t *testing.T) (stores []storeKind) {
 			t.Fatalf("ROBUSTNESS_STORES contains %q, want single, sentinel, cluster, redlock, etcd, postgres, pgbouncer or kubernetes", name)
 		}
 		stores = append(stores, known[i])
+	}
+	return stores
+}
+
+// selectedRecordStores returns those of the selected stores that keep records.
+func selectedRecordStores(t *testing.T) []storeKind {
+	stores := slices.DeleteFunc(slices.Clone(selectedStores(t)), func(s storeKind) bool {
+		return !slices.ContainsFunc(recordKinds, func(r storeKind) bool { return r.name == s.name })
+	})
+	if len(stores) == 0 {
+		t.Skip("ROBUSTNESS_STORES contains none of postgres, pgbouncer and kubernetes")
 	}
 	return stores
 }

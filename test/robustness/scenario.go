@@ -63,8 +63,14 @@ type scenario struct {
 	roundTrip time.Duration
 	workloads []workload
 
+	oldBinary   string // an earlier release
+	oldSidecars []int  // that run it
+
 	// lanes run concurrently. The steps of one lane run in order.
 	lanes [][]step
+
+	// afterFaults is the least time for which the workloads continue after the last step.
+	afterFaults time.Duration
 }
 
 // fault is a kind of fault.
@@ -76,6 +82,10 @@ type fault struct {
 
 	proxy *proxy // that injects it, if any
 
+	// limit is how long the fault may take for its impact to apply, or 0 for any time. A slow
+	// machine can exceed it, which counts as a stall.
+	limit time.Duration
+
 	// expected is the load that the fault itself must cause.
 	expected []history.Workload
 
@@ -83,6 +93,7 @@ type fault struct {
 	affects func(s step, key string) bool
 
 	local        bool           // affects only step.sidecar
+	transient    bool           // see history.Fault
 	final        bool           // changes the topology, so it ends its lane
 	require      func(*options) // sets the options that the fault depends on
 	shutdownMode string         // that the sidecar must have been started with
@@ -190,6 +201,9 @@ func (s scenario) expected() (all []history.Workload) {
 	for _, step := range s.steps() {
 		all = append(all, step.expected...)
 	}
+	if len(s.oldSidecars) > 0 {
+		all = append(all, expectMixedVersions...)
+	}
 	return all
 }
 
@@ -200,6 +214,9 @@ func (s scenario) String() string {
 		fmt.Fprintf(&text, " %s", w.name)
 	}
 	fmt.Fprintf(&text, ", faults %v", s.lanes)
+	if len(s.oldSidecars) > 0 {
+		fmt.Fprintf(&text, ", sidecars %v run %s", s.oldSidecars, oldVersion)
+	}
 	return text.String()
 }
 

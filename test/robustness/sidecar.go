@@ -51,6 +51,7 @@ func restartFault(name string, signal syscall.Signal, mode string, effect histor
 type sidecar struct {
 	bed           *testbed
 	name          string
+	binary        string // also runs the commands that use this sidecar or its links
 	url           string
 	links         []*faultproxy.Link
 	storeSettings []string // also used by break and exec --direct
@@ -67,7 +68,7 @@ type sidecar struct {
 
 func newSidecar(b *testbed, index int) *sidecar {
 	addr := fmt.Sprintf("127.0.0.1:%d", redistest.FreePort())
-	s := &sidecar{bed: b, name: fmt.Sprint("sidecar-", index), url: "http://" + addr}
+	s := &sidecar{bed: b, name: fmt.Sprint("sidecar-", index), binary: b.binaryOf(index), url: "http://" + addr}
 
 	s.links, s.storeSettings = b.connect(fmt.Sprint("127.0.0.", 2+index))
 	s.storeSettings = append(s.storeSettings, "HOLDER="+s.name, "DEFAULT_TTL="+longTTL.String())
@@ -101,7 +102,7 @@ func (s *sidecar) start() {
 	defer log.Close()
 
 	mode := []string{"SHUTDOWN_MODE=" + s.shutdownModes[s.starts]}
-	cmd := sidecartest.Command(t, s.bed.binary, slices.Concat(s.storeSettings, s.settings, mode))
+	cmd := sidecartest.Command(t, s.binary, slices.Concat(s.storeSettings, s.settings, mode))
 	cmd.Stdout = log
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {

@@ -22,13 +22,13 @@ type workload struct {
 // bystandersWorkload.
 var (
 	holderWorkloads = []workload{
-		{"few-locks", startFewLocks, expectFewLocks},
+		fewLocksWorkload,
 		{"many-locks", startManyLocks, expectManyLocks},
 		{"patches", startPatches, expectPatches},
 	}
 	contentionWorkloads = []workload{
 		{"mixed", startMixed, expectMixed},
-		{"queue", startQueue, expectQueue},
+		queueWorkload,
 		{"races", startRaces, expectRaces},
 		{"exec", startExec, expectExec},
 	}
@@ -37,6 +37,8 @@ var (
 		{"permit-queue", startPermitQueue, expectPermitQueue},
 		{"permit-races", startPermitRaces, expectPermitRaces},
 	}
+	fewLocksWorkload    = workload{"few-locks", startFewLocks, expectFewLocks}
+	queueWorkload       = workload{"queue", startQueue, expectQueue}
 	disconnectsWorkload = workload{"disconnects", startDisconnects, expectDisconnects}
 	bystandersWorkload  = workload{"bystanders", startBystanders, expectBystanders}
 )

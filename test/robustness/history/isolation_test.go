@@ -19,6 +19,12 @@ func (h History) stalled(start, end float64) History {
 	return h
 }
 
+func (h History) transient(start, end float64) History {
+	h = h.under(Survivable, NoEffect, start, end)
+	h.Faults[len(h.Faults)-1].Transient = true
+	return h
+}
+
 func bystanders(claims ...Claim) History {
 	for i := range claims {
 		claims[i].Bystander = true
@@ -56,6 +62,8 @@ func isolationExamples() map[string][]example {
 			{"fault of the holder's sidecar", holderPaused, false},
 			{"earlier stall", stuck.stalled(3, 4), true},
 			{"stall", stuck.stalled(8, 19), false},
+			{"earlier transient fault", stuck.transient(3, 4), true},
+			{"recovery from a transient fault", stuck.transient(3, 6), false},
 			{"refused briefly", refusals(3), false},
 			{"refused for long", refusals(8), true},
 		},

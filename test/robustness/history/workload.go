@@ -26,6 +26,11 @@ const (
 	Commands   Count = "commands"           // that exec ran
 	Resets     Count = "resets"             // after a grant
 	HalfCloses Count = "half-closes"        // of a request that got no grant
+
+	Survivors       Count = "locks held through the faults"       // that no injected fault allows to be lost
+	LaterBystanders Count = "checked bystanders after the faults" // that arrived after the last injected one
+	ToOld           Count = "hand-overs to the old version"       // from the current one
+	FromOld         Count = "hand-overs from the old version"     // to the current one
 )
 
 // Counts has the number of each kind of event.
@@ -69,6 +74,8 @@ func (h History) minimum(w Workload, count Count) int {
 	switch {
 	case outage && (count == Renewals || count == Linearized): // a few short outages can prevent them all
 		return 0
+	case count == Survivors && slices.ContainsFunc(general, func(f Fault) bool { return f.Stall }):
+		return 0
 	case h.Guarded && general.have(LosesData): // the guard can refuse locks for most of the scenario
 		minimum /= 10
 	case outage || h.RoundTrip >= distant:
@@ -107,7 +114,9 @@ func (h History) Counts(keyPrefix string) Counts {
 
 	handedOver := make(map[int]bool)
 	joined := make(map[int]bool)
+	previous := make(map[int]Claim)
 	for earlier, later := range h.grantPairs {
+		previous[later.ID] = earlier
 		holdEnd := h.promised(earlier).End
 		switch request := later.acquire(); {
 		case holdEnd > request.End:
@@ -120,6 +129,7 @@ func (h History) Counts(keyPrefix string) Counts {
 	counts := make(Counts)
 	for _, c := range h.Claims {
 		granted := c.Token != 0
+		old, afterOld := h.IsOld(c.Sidecar), h.IsOld(previous[c.ID].Sidecar)
 		for count, happened := range map[Count]bool{
 			Grants:     granted,
 			Releases:   granted && c.got(Release, http.StatusNoContent),
@@ -132,6 +142,8 @@ func (h History) Counts(keyPrefix string) Counts {
 			Commands:   c.has(Command),
 			Resets:     granted && c.has(Reset),
 			HalfCloses: !granted && c.has(HalfClose),
+			ToOld:      handedOver[c.ID] && old && !afterOld,
+			FromOld:    handedOver[c.ID] && !old && afterOld,
 		} {
 			if happened {
 				counts[count]++
@@ -145,12 +157,26 @@ func (h History) Counts(keyPrefix string) Counts {
 		}
 	}
 
-	// A stall suspends the check of the bystanders, but is no fault of the workload.
+	// A stall suspends the liveness checks, but is no fault of the workload.
 	h.Faults = slices.DeleteFunc(slices.Clone(h.Faults), func(f Fault) bool { return f.Stall })
-	if checked := len(h.undisturbedBystanders()); checked > 0 {
-		counts[Bystanders] = checked
+	for _, b := range h.undisturbedBystanders() {
+		counts[Bystanders]++
+		if h.everyFault(func(f Fault) bool { return f.End < b.acquire().Start }) {
+			counts[LaterBystanders]++
+		}
+	}
+	for _, c := range h.grants() {
+		held := h.promised(c)
+		if c.TTL >= SurvivorTTL && h.mustSurvive(c) && h.everyFault(func(f Fault) bool { return held.Start < f.Start && f.End < held.End }) {
+			counts[Survivors]++
+		}
 	}
 	return counts
+}
+
+// everyFault reports whether there are faults, and all of them meet a condition.
+func (h History) everyFault(condition func(Fault) bool) bool {
+	return len(h.Faults) > 0 && !slices.ContainsFunc(h.Faults, func(f Fault) bool { return !condition(f) })
 }
 
 func (c Claim) has(op Op) bool {

@@ -44,6 +44,8 @@ func workloadExamples() map[string][]example {
 			{"less in an outage", twoGrants.under(Outage, NoEffect, 5, 6).expecting(Counts{Grants: 9}), true},
 			{"a third on a distant store", distant.expecting(Counts{Grants: 6}), false},
 			{"a third in a stall", twoGrants.stalled(5, 6).expecting(Counts{Grants: 6}), false},
+			{"no survivor", twoGrants.under(Outage, NoEffect, 5, 6).expecting(Counts{Survivors: 3}), true},
+			{"no survivor of a stall", twoGrants.stalled(5, 6).expecting(Counts{Survivors: 3}), false},
 			{"a third under a survivable fault", twoGrants.under(Survivable, NoEffect, 5, 6).expecting(Counts{Grants: 6}), true},
 			{"a third with a break", broken.expecting(Counts{Grants: 6}), true},
 			{"a tenth with the guard", guarded.expecting(Counts{Grants: 20}), false},
@@ -62,6 +64,17 @@ func TestCounts(t *testing.T) {
 	shared := Terms{Limit: store.Shared}
 	bystander := grant(1, 1)
 	bystander.Bystander = true
+	holder := of(grant(1, 1, release(8)))
+
+	// Sidecar 0 hands over to sidecar 1, which hands over to itself.
+	handOvers := of(grant(1, 1, release(3)), grant(4, 2, release(5)).waitingSince(2), grant(6, 3).waitingSince(2))
+	handOvers.Claims[1].Sidecar = 1
+	handOvers.Claims[2].Sidecar = 1
+	withOld := func(sidecar int) History {
+		h := handOvers
+		h.OldSidecars = []int{sidecar}
+		return h
+	}
 
 	for name, tt := range map[string]struct {
 		history History
@@ -86,6 +99,17 @@ func TestCounts(t *testing.T) {
 		"key with a waiter":          {of(grant(1, 1), refusal(2, 409).waitingSince(1)), Linearized, 0},
 		"bystander during a stall":   {of(bystander).stalled(0, 2), Bystanders, 1},
 		"bystander during an outage": {of(bystander).under(Outage, NoEffect, 0, 2), Bystanders, 0},
+
+		"bystander after a fault":  {of(bystander).transient(-5, -4), LaterBystanders, 1},
+		"bystander before a fault": {of(bystander).transient(5, 6), LaterBystanders, 0},
+		"held through a fault":     {holder.transient(4, 6).stalled(2, 3), Survivors, 1},
+		"released during a fault":  {holder.transient(4, 8.5), Survivors, 0},
+		"held through an outage":   {holder.under(Outage, NoEffect, 4, 6), Survivors, 0},
+		"held without a fault":     {holder, Survivors, 0},
+		"to the old version":       {withOld(1), ToOld, 1},
+		"not from the old version": {withOld(1), FromOld, 0},
+		"from the old version":     {withOld(0), FromOld, 1},
+		"one version":              {handOvers, ToOld, 0},
 	} {
 		if got := tt.history.expecting(nil).Counts("k")[tt.count]; got != tt.want {
 			t.Errorf("%s: %s = %d, want %d", name, tt.count, got, tt.want)
