@@ -11,8 +11,9 @@ const deadWaiterCount = 20
 
 // doomedQueue is a held lock with a live waiter behind the waiters that will be killed.
 type doomedQueue struct {
-	release func()
+	deployment
 	doomed  []*process
+	release func()
 	granted chan grantTime // to the live waiter
 }
 
@@ -25,16 +26,20 @@ type grantTime struct {
 // release. The stores mostly wait for timeouts, so all are measured at once.
 func deadWaiters(r *runner) (results []result) {
 	stores := slices.Concat(redisAndEtcd, []storeKind{postgresStore, kubernetesStore})
-	var queues []doomedQueue
+	var queues []*doomedQueue
 	for _, store := range stores {
-		queues = append(queues, r.startDoomedQueue(r.deploy(store)))
+		d := r.deploy(store)
+		queues = append(queues, &doomedQueue{deployment: d, doomed: r.startSidecars(deadWaiterCount, "", d.settings...)})
+	}
+	for _, q := range queues { // after all processes have started, so that no wait ends meanwhile
+		r.fillQueue(q)
 	}
 	time.Sleep(2 * time.Second) // on etcd, a waiter keeps its place for a TTL if it dies in its first second
 
 	var released []time.Time
 	for _, q := range queues {
 		for _, sidecar := range q.doomed {
-			sidecar.kill()
+			check(sidecar.cmd.Process.Kill())
 		}
 		released = append(released, time.Now())
 		q.release()
@@ -53,29 +58,25 @@ func deadWaiters(r *runner) (results []result) {
 	return results
 }
 
-func (r *runner) startDoomedQueue(d deployment) doomedQueue {
+func (r *runner) fillQueue(q *doomedQueue) {
 	const key = "leader"
-	q := doomedQueue{
-		release: r.holdLock(d.sidecars[0], key),
-		doomed:  r.startSidecars(deadWaiterCount, "", d.settings...),
-		granted: make(chan grantTime, 1),
-	}
+	q.release = r.holdLock(q.sidecars[0], key)
+	q.granted = make(chan grantTime, 1)
 
-	workers := r.contendingWorkers(append(slices.Clone(q.doomed), d.sidecars[1]), key, deadWaiterCount+1)
+	workers := r.contendingWorkers(append(slices.Clone(q.doomed), q.sidecars[1]), key, deadWaiterCount+1)
 	answered := make(chan error, deadWaiterCount)
 	for _, w := range workers[:deadWaiterCount] {
 		go func() { answered <- w.Acquire() }()
 	}
-	r.awaitQueue(d.sidecars[0], key, deadWaiterCount, func() int { return len(answered) })
+	r.awaitQueue(q.sidecars[0], key, deadWaiterCount, func() int { return len(answered) })
 
 	go func() {
 		err := workers[deadWaiterCount].Acquire()
 		q.granted <- grantTime{time.Now(), err}
 	}()
-	r.awaitQueue(d.sidecars[0], key, deadWaiterCount+1, func() int { return len(answered) + len(q.granted) })
+	r.awaitQueue(q.sidecars[0], key, deadWaiterCount+1, func() int { return len(answered) + len(q.granted) })
 
 	if len(answered) > 0 {
 		check(errors.Join(errors.New("a waiter left the queue before it was killed"), <-answered))
 	}
-	return q
 }

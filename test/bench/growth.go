@@ -23,7 +23,7 @@ var (
 	waiterLoad = load{"waiters", 200, maxGrowth, waitersEvery(time.Millisecond)}
 	holderLoad = load{"shared holders", 100, 0, arriveAsHolders}
 
-	// A Lease has at most 500 waiters, and a sidecar accepts 10 per second after the first 100.
+	// On Leases, a sidecar accepts 10 acquisitions per second after the first 100.
 	leaseWaiterLoad = load{"waiters", 40, maxGrowth, waitersEvery(30 * time.Millisecond)}
 )
 

@@ -166,7 +166,7 @@ func must[T any](value T, err error) T {
 
 // measure calls do with a time limit, then stops the processes that it started.
 func (r *runner) measure(ctx context.Context, do func()) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, 4*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 6*time.Minute)
 	defer func() {
 		ctxErr := ctx.Err()
 		cancel()
