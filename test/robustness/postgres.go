@@ -52,10 +52,16 @@ func postgresDeployment(t *testing.T, s scenario, servers postgresServers, addr 
 	return d
 }
 
+// restartPostgres ends with a synchronous commit. Commits that began before the standby had
+// caught up wait for its next reply, which can take 10 s unless someone writes.
 func restartPostgres(b *testbed, s step) {
-	b.postgres.primary.Kill()
+	primary := b.postgres.primary
+	primary.Kill()
 	s.wait()
-	b.postgres.primary.Restart()
+	primary.Restart()
+
+	primary.Await("SELECT EXISTS (SELECT FROM pg_stat_replication WHERE state = 'streaming')")
+	primary.Exec("SET synchronous_commit = on; SELECT pg_logical_emit_message(true, 'robustness', '')")
 }
 
 func exhaustConnections(b *testbed, s step) {
