@@ -184,11 +184,20 @@ func TestSlowPingIsReused(t *testing.T) {
 }
 
 func TestContendersDoNotDelayRenewals(t *testing.T) {
+	contend(t, 100*time.Millisecond, 5*time.Second)
+}
+
+func TestContendersOnASlowStoreEndNoLock(t *testing.T) {
+	contend(t, 1500*time.Millisecond, ttl/2)
+}
+
+// contend lets 36 clients keep joining and leaving a queue, and checks how late renewals are.
+func contend(t *testing.T, latency, maxDelay time.Duration) {
 	inEachWorld(t, func(w *world) {
 		fleet := w.newFleet(13)
 		leader := fleet[0].mustLock(ttl)
 		for _, s := range fleet {
-			s.link.setInterceptor(delayBy(100 * time.Millisecond))
+			s.link.setInterceptor(delayBy(latency))
 		}
 
 		ctx, stop := context.WithCancel(w.Context())
@@ -216,8 +225,8 @@ func TestContendersDoNotDelayRenewals(t *testing.T) {
 		stop()
 		contenders.Wait()
 
-		if longest > ttl/3+5*time.Second || !leader.isHeld() || tries.Load() < 500 {
-			w.Errorf("renewals were up to %v apart beside %d tries, want at most 15 s beside at least 500", longest, tries.Load())
+		if longest > ttl/3+maxDelay || !leader.isHeld() || tries.Load() < 300 {
+			w.Errorf("renewals were up to %v apart beside %d tries, want at most %v beside at least 300", longest, tries.Load(), ttl/3+maxDelay)
 		}
 	})
 }

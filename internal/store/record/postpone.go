@@ -9,7 +9,8 @@ import (
 )
 
 // A renewal must win a compare-and-swap against all waiters that join or leave. If it is late
-// while they keep writing, they pause. The period is limited, because a holder need not renew.
+// while they keep writing, they pause. A holder need not renew, so the period is limited unless
+// the store is slow.
 const (
 	postponeFrom  = time.Second // after the renewal was due
 	postponeUntil = 5 * time.Second
@@ -27,7 +28,6 @@ func (a *attempt) mustPostpone(st *step) bool {
 		return false
 	}
 
-	// On a slow store, a renewal has time for only one conflict. A poll need not cause it.
 	onlyPolls := a.batch.all(func(r *request) bool { return r.cache == cacheIfNotified })
 	slow := a.suggestedTimeout() > store.MaxRequestTimeout
 	busy := st.time.now()-old.Written < writePause.Microseconds()
@@ -36,15 +36,21 @@ func (a *attempt) mustPostpone(st *step) bool {
 		if h.Offer || h.Ended != "" || h.Foreign || h.Process == a.process {
 			return false
 		}
-		return slow && onlyPolls || busy && h.Process != old.Writer && st.renewalIsLate(h)
+
+		late := st.sinceRenewalWasDue(h)
+		if slow {
+			// A renewal has time for only one conflict, and a poll need not cause it.
+			hasRenewed := h.Until.End-h.Until.For > h.Since
+			return late >= 0 || onlyPolls && hasRenewed
+		}
+		return busy && h.Process != old.Writer && late >= postponeFrom && late < postponeUntil
 	})
 }
 
-// renewalIsLate relies on the watchdog's schedule, which renews after a third of the TTL.
-func (s *step) renewalIsLate(h Holder) bool {
+// sinceRenewalWasDue relies on the watchdog's schedule, which renews after a third of the TTL.
+func (s *step) sinceRenewalWasDue(h Holder) time.Duration {
 	due := h.Until.End - h.Until.For*2/3
-	late := time.Duration(s.time.now()-due) * time.Microsecond
-	return late >= postponeFrom && late < postponeUntil
+	return time.Duration(s.time.now()-due) * time.Microsecond
 }
 
 // postpone answers the batch without a write, as far as possible. A new waiter keeps its ticket,
