@@ -63,15 +63,15 @@ func (r *runner) fillQueue(q *doomedQueue) {
 	q.release = r.holdLock(q.sidecars[0], key)
 	q.granted = make(chan grantTime, 1)
 
-	workers := r.contendingWorkers(append(slices.Clone(q.doomed), q.sidecars[1]), key, deadWaiterCount+1)
 	answered := make(chan error, deadWaiterCount)
-	for _, w := range workers[:deadWaiterCount] {
+	for _, w := range r.contendingWorkers(q.doomed, key, deadWaiterCount) {
 		go func() { answered <- w.Acquire() }()
 	}
 	r.awaitQueue(q.sidecars[0], key, deadWaiterCount, func() int { return len(answered) })
 
+	live := r.contendingWorkers(q.sidecars[1:], key, 1)[0] // only now, since an unused connection times out
 	go func() {
-		err := workers[deadWaiterCount].Acquire()
+		err := live.Acquire()
 		q.granted <- grantTime{time.Now(), err}
 	}()
 	r.awaitQueue(q.sidecars[0], key, deadWaiterCount+1, func() int { return len(answered) + len(q.granted) })
