@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,9 +28,9 @@ const (
 // if the success could not be recorded within a minute. After any error, and after a crash
 // just before the record, the work can run again.
 //
-// Work that stops before it is complete must return an error, also if its context was
-// canceled: the sidecar decides whether the lock was held to the end. Commit any transaction
-// before work returns, because a later rollback does not undo the record.
+// Work that can have noticed a loss is never recorded. Work that stops early for another
+// reason, such as the end of ctx, must return an error. Commit any transaction before work
+// returns, because a later rollback does not undo the record.
 func (c *Client) Once(ctx context.Context, key, id string, work Work, options ...Option) (ran bool, err error) {
 	s := newSettings(options)
 	s.params.Set("id", id)
@@ -48,11 +49,39 @@ func (c *Client) Once(ctx context.Context, key, id string, work Work, options ..
 	}
 
 	return true, joinLoss(lock.run(func(ctx context.Context, lock *Lock) error {
-		if err := work(ctx, lock); err != nil {
+		if err := work(observedContext{ctx, &lock.observed}, lock); err != nil {
 			return err
 		}
 		return lock.releaseAsDone(s.keep)
 	}))
+}
+
+// observedContext notes whether its user can know that it was canceled.
+type observedContext struct {
+	context.Context
+	observed *atomic.Bool
+}
+
+func (c observedContext) Done() <-chan struct{} {
+	c.observed.Store(true)
+	return c.Context.Done()
+}
+
+func (c observedContext) Err() error {
+	err := c.Context.Err()
+	if err != nil {
+		c.observed.Store(true)
+	}
+	return err
+}
+
+// Value can show a cancellation too, because [context.Cause] uses it.
+func (c observedContext) Value(key any) any {
+	value := c.Context.Value(key)
+	if _, isContext := value.(context.Context); isContext {
+		c.observed.Store(true)
+	}
+	return value
 }
 
 // releaseAsDone releases the lock and records the success of its run.
@@ -65,7 +94,7 @@ func (l *Lock) releaseAsDone(keep *time.Duration) error {
 
 	recorded := false
 	err := l.finish(func(loss error) error {
-		if loss != nil && !l.outlasted(loss) {
+		if loss != nil && (l.observed.Load() || !l.outlasted(loss)) {
 			return loss
 		}
 		recorded = true
@@ -85,7 +114,7 @@ func (l *Lock) outlasted(loss error) bool {
 		return false
 	}
 
-	// A lock that is really ending is still valid for the margin. Its work was told to stop.
+	// A lock that is really ending is still valid for the margin.
 	current, err := l.client.check(l.stream.grant)
 	return err == nil && millis(current.ValidForMS) > 2*l.margin
 }

@@ -92,8 +92,8 @@ export class Client {
 
   /**
    * Runs `work` unless it has already succeeded for this ID, and reports whether it ran.
-   * Work that stops before it is complete must throw, also after `lock.signal` was aborted, or
-   * it can count as a success. Commit any transaction inside `work`.
+   * Work that can have noticed a loss is never recorded. Work that stops early for another
+   * reason, such as `options.signal`, must throw. Commit any transaction inside `work`.
    */
   once(key: string, id: string, work: Work<unknown>): Promise<boolean>;
   once(key: string, id: string, options: OnceOptions, work: Work<unknown>): Promise<boolean>;

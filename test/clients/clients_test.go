@@ -53,7 +53,8 @@ var scenarios = []struct {
 	{"log_hung_store", logHungStore},
 
 	// Finished work is recorded, and stopped work is not.
-	{"once_outlasts_client_timer", onceOutlastsClientTimer},
+	{"once_stopped_by_client_timer", onceStoppedByClientTimer},
+	{"once_stopped_by_check", onceStoppedByCheck},
 	{"once_after_missed_renewals", onceAfterMissedRenewals},
 	{"once_stopped_by_max_hold", onceStoppedByMaxHold},
 	{"once_without_descriptors", onceWithoutDescriptors},

@@ -9,26 +9,33 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// The client misses the renewals, as it does while its process or event loop is blocked.
-func onceOutlastsClientTimer(t *trial) {
+// The client misses the renewals, as it does while its process is paused. The sidecar still
+// holds the lock, but the work was told to stop, and so may have returned early.
+func onceStoppedByClientTimer(t *trial) {
 	s := startSidecar(t.T)
 	d := t.driver(s.proxy(dropRenewals))
 	a := d.start("once", "key=k", "id=1", "ttl_ms=6000")
 	a.want("entered")
 	a.want("lost", "cause=expired")
 
-	// Python knows that this work has watched the lock, and so may have stopped early.
-	if t.language == "python" || t.language == "asyncio" {
-		a.send("leave").want("error", "kind=lost")
-		d.start("once", "key=k", "id=1", "wait_ms=forever").want("entered")
-		return
-	}
-
-	a.send("leave").want("ended", "ran=true")
-	d.start("once", "key=k", "id=1").want("ended", "ran=false")
+	a.send("leave").want("error", "kind=lost")
+	d.start("once", "key=k", "id=1", "wait_ms=forever").want("entered")
 }
 
-// As above, but the work does not watch the lock.
+// As above, but the work learns of the loss by asking the lock.
+func onceStoppedByCheck(t *trial) {
+	s := startSidecar(t.T)
+	d := t.driver(s.proxy(dropRenewals))
+	a := d.start("once", "key=k", "id=1", "ttl_ms=6000", "unwatched=true")
+	a.want("entered")
+	s.awaitGrant("k@1", a.token, "the first validity has ended", func(g grant) bool { return g.HeldForMS > 6000 })
+	a.send("check").want("checked", "held=false")
+
+	a.send("leave").want("error", "kind=lost")
+	d.start("once", "key=k", "id=1", "wait_ms=forever").want("entered")
+}
+
+// As above, but the work never looks at the lock, so it has run to its end.
 func onceAfterMissedRenewals(t *trial) {
 	s := startSidecar(t.T)
 	d := t.driver(s.proxy(dropRenewals))
@@ -36,7 +43,7 @@ func onceAfterMissedRenewals(t *trial) {
 	a.want("entered")
 	s.awaitGrant("k@1", a.token, "the first validity has ended", func(g grant) bool { return g.HeldForMS > 6000 })
 
-	a.send("leave").wantAfterLoss("ended", "ran=true")
+	a.send("leave").want("ended", "ran=true")
 	d.start("once", "key=k", "id=1").want("ended", "ran=false")
 }
 

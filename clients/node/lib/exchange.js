@@ -3,6 +3,7 @@
 const http = require('node:http');
 
 const { InvalidRequestError, NoResponseError, UnavailableError, fromProblem } = require('./errors');
+const { peek } = require('./peek');
 const { alarm, now, onAbort, throwIfAborted } = require('./time');
 
 /** Bounds memory use if the server is not a sidecar. */
@@ -122,6 +123,19 @@ class Exchange {
         const data = /(?:^|\n)data: ([^\n]*)/.exec(block);
         yield name && data ? { name: name[1], data: this.parse(data[1]) } : { name: '', data: {} };
       }
+    }
+  }
+
+  /**
+   * Returns the last complete event that the event loop has not read yet. events still yields it.
+   * @returns {{ name: string, data: any } | undefined}
+   */
+  peekLastEvent() {
+    const last = [...peek(this.response.socket).matchAll(/^event: (.*)\ndata: (.*)\n\n/gm)].pop();
+    try {
+      return last && { name: last[1], data: this.parse(last[2]) };
+    } catch {
+      return undefined; // events reports it
     }
   }
 

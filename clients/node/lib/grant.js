@@ -32,6 +32,13 @@ class Grant {
     this.isRun = isRun;
     this.expiryCause = new ExpiryCause(message);
     this.resigned = false;
+    /** The work can know of a loss, and so may have returned early. */
+    this.observed = false;
+    /**
+     * An event that the validity includes, but that follow has not reached.
+     * @type {string | undefined}
+     */
+    this.peeked = undefined;
     this.stop = new AbortController();
     /** @type {LockLostError | undefined} */
     this.loss = undefined;
@@ -51,10 +58,13 @@ class Grant {
    */
   toLock() {
     const isHeld = () => this.isHeld();
+    const watchSignal = () => this.watchSignal();
     const lock = {
       key: this.message.key,
       fencingToken: this.message.fencing_token,
-      signal: this.stop.signal,
+      get signal() {
+        return watchSignal();
+      },
       get held() {
         return isHeld();
       },
@@ -85,6 +95,8 @@ class Grant {
    */
   observe(event, message) {
     if (this.loss || this.releasing) return;
+    if (this.peeked && this.peeked !== JSON.stringify(message)) return;
+    this.peeked = undefined;
     this.expiryCause.observe(event, message);
     this.validity.observe(message, now());
     this.cancelExpiry();
@@ -108,9 +120,31 @@ class Grant {
     this.stop.abort(this.loss);
   }
 
+  watchSignal() {
+    this.observed = true;
+    return this.stop.signal;
+  }
+
   isHeld() {
+    if (now() >= this.validity.deadline) this.catchUp();
     if (now() >= this.validity.deadline) this.expire();
+    if (this.loss) this.observed = true;
     return !this.loss && !this.released && !this.resigned;
+  }
+
+  /** Applies the latest event that has arrived while the work was blocking the event loop. */
+  catchUp() {
+    if (this.loss || this.releasing) return;
+    const event = this.stream.peekLastEvent();
+    if (!event) return;
+
+    if (event.name === 'lost') this.lose(event.data.cause);
+    else if (event.name === 'released') this.lose('revoked');
+    else {
+      this.peeked = undefined;
+      this.observe(event.name, event.data);
+      this.peeked = JSON.stringify(event.data);
+    }
   }
 
   /**
@@ -136,7 +170,7 @@ class Grant {
     this.ignoreSignal();
 
     try {
-      if (success && this.loss && (await this.hasOutlasted(this.loss))) this.loss = undefined;
+      if (success && this.loss && !this.observed && (await this.hasOutlasted(this.loss))) this.loss = undefined;
       if (this.loss) throw this.loss;
       await (success ? this.recordSuccess(success.keepMs) : this.sendRelease());
     } catch (error) {
@@ -150,13 +184,13 @@ class Grant {
 
   /**
    * Reports whether the sidecar has kept the lock beyond a loss that only this client's timer
-   * has declared, as happens while the event loop is blocked.
+   * has declared, as happens if renewals arrive late.
    * @param {LockLostError} loss
    */
   async hasOutlasted({ reason }) {
     if (reason !== 'expired' && reason !== 'shutdown') return false;
 
-    // A lock that is really ending is still valid for the margin. Its work was told to stop.
+    // A lock that is really ending is still valid for the margin.
     const current = await this.check().catch(() => undefined);
     return Boolean(current) && current.valid_for_ms > 2 * this.validity.margin;
   }

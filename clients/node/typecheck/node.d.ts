@@ -1,9 +1,13 @@
 // The parts of Node.js that the client uses, so that the check does not need @types/node.
+declare module 'node:buffer' {
+  export const Buffer: { alloc(size: number): Uint8Array; concat(chunks: Uint8Array[]): Uint8Array };
+}
 declare module 'node:crypto' {
   export function randomUUID(): string;
 }
 declare module 'node:fs' {
   export function readFileSync(path: string): Uint8Array;
+  export function readSync(fd: number, buffer: Uint8Array, offset: number, length: number, position: null): number;
 }
 declare module 'node:http' {
   export class Agent {

@@ -129,7 +129,10 @@ func (t *task) block(stopsByItself bool) client.Work {
 			context.AfterFunc(ctx, func() { t.write("stopped") })
 		}
 
-		stop := ctx.Done()
+		var stop <-chan struct{}
+		if !t.fields.Has("unwatched") {
+			stop = ctx.Done()
+		}
 		for {
 			select {
 			case <-stop:

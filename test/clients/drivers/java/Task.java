@@ -115,7 +115,9 @@ final class Task extends Thread {
 
   private void block(Lock lock) throws WorkException {
     emit("entered token=" + lock.fencingToken());
-    lock.lost().thenAccept(loss -> emit("lost cause=" + loss.reason()));
+    if (!fields.containsKey("unwatched")) {
+      lock.lost().thenAccept(loss -> emit("lost cause=" + loss.reason()));
+    }
 
     boolean canceled = false;
     try {

@@ -37,7 +37,7 @@ class Task {
   }
 
   async block(lock, isLeader) {
-    const { signal } = lock;
+    const { signal } = this.fields.unwatched ? new AbortController() : lock;
     let onAbort;
     try {
       await new Promise((resolve, reject) => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { getEventListeners } from 'node:events';
 import test from 'node:test';
-import { setImmediate as pollSockets, setTimeout as sleep } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 import locksidecar, { Client, InvalidRequestError, LockError, LockLostError, NoResponseError } from '../../../../clients/node/index.js';
 
@@ -17,7 +17,6 @@ test('renewals count even if the event loop was blocked for longer than the TTL'
   await locks.withLock('renewed', { ttlMs: 6000 }, async (lock) => {
     blockEventLoop(6);
     await sleep(1); // lets the overdue timer run
-    await pollSockets(); // held counts only the renewals that the client has read
     assert.equal(lock.held, true);
     blockEventLoop(6);
   });
@@ -28,6 +27,7 @@ test('synchronous work can notice a loss', async () => {
     while (lock.held) blockEventLoop(0.05);
   };
   await assert.rejects(locks.withLock('sync', { maxHoldMs: 2000 }, work), LockLostError);
+  await assert.rejects(locks.once('sync', '1', { maxHoldMs: 2000 }, work), LockLostError);
 });
 
 test('an AbortError that a loss has caused is reported as the loss', async () => {
@@ -73,9 +73,13 @@ test('a key of the wrong type is named in the error', async () => {
 
 test('once records work that blocked the event loop while the sidecar renewed the lock', async () => {
   const work = (lock) => {
-    while (lock.held) blockEventLoop(0.05);
+    for (let i = 0; i < 2; i++) {
+      blockEventLoop(6);
+      assert.equal(lock.held, true);
+    }
+    assert.equal(lock.signal.aborted, false);
   };
-  assert.equal(await locks.once('blocked', '1', { ttlMs: 4000 }, work), true);
+  assert.equal(await locks.once('blocked', '1', { ttlMs: 6000 }, work), true);
   assert.equal(await locks.once('blocked', '1', work), false);
 });
 

@@ -22,6 +22,7 @@ final class BoundLock extends Lock {
   private Runnable endAttribution = () -> {};
   private String lossReason;
   private String reportedLoss; // from a lost event, which can be read after closing has begun
+  private boolean observed; // the work can know of a loss, and so may have returned early
   private boolean resigned;
   private boolean closed;
 
@@ -56,15 +57,17 @@ final class BoundLock extends Lock {
   @Override
   public boolean isHeld() {
     synchronized (mutex) {
-      if (validity.remainingMs() <= 0) {
-        lose(expiryCause.name());
-      }
+      noticeExpiry();
+      observed |= lossReason != null;
       return lossReason == null && !closed && !resigned;
     }
   }
 
   @Override
   public CompletionStage<LockLostException> lost() {
+    synchronized (mutex) {
+      observed = true;
+    }
     return lost.minimalCompletionStage();
   }
 
@@ -142,7 +145,15 @@ final class BoundLock extends Lock {
       if (expiry != null) {
         expiry.cancel(false);
       }
-      expiry = Background.schedule(validity.remainingMs(), this::isHeld);
+      expiry = Background.schedule(validity.remainingMs(), this::noticeExpiry);
+    }
+  }
+
+  private void noticeExpiry() {
+    synchronized (mutex) {
+      if (validity.remainingMs() <= 0) {
+        lose(expiryCause.name());
+      }
     }
   }
 
@@ -160,6 +171,7 @@ final class BoundLock extends Lock {
 
   private void finish(boolean done, Double keepMs) {
     String loss;
+    boolean ranToEnd;
     synchronized (mutex) {
       if (closed && done) {
         String detail = "the work closed the lock, so its success was not recorded";
@@ -168,15 +180,16 @@ final class BoundLock extends Lock {
       if (closed) {
         return;
       }
-      isHeld(); // notices an expiry
+      noticeExpiry();
       loss = lossReason;
+      ranToEnd = done && !observed;
       closed = true;
       expiry.cancel(false);
       endAttribution.run();
     }
 
     try (stream) {
-      if (loss != null && !(done && hasOutlasted(loss))) {
+      if (loss != null && !(ranToEnd && hasOutlasted(loss))) {
         throw new LockLostException(loss);
       }
       // An interrupt would close the connection, so another thread sends the request.
@@ -194,7 +207,7 @@ final class BoundLock extends Lock {
       return false;
     }
 
-    // A lock that is really ending is still valid for the margin. Its work was told to stop.
+    // A lock that is really ending is still valid for the margin.
     long validForMs = CompletableFuture.supplyAsync(release::validForMs, Background.THREADS).join();
     return validForMs > 2 * validity.marginMs;
   }

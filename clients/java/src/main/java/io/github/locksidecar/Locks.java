@@ -40,8 +40,8 @@ public interface Locks {
    * it ran.
    *
    * <p>The success is recorded when the work returns. The work must therefore wait for any future
-   * and commit any transaction. If it stops before it is complete, it must throw, also after
-   * {@link Lock#isHeld} has returned false.
+   * and commit any transaction. Work that can have noticed a loss is never recorded. Work that
+   * stops early for another reason must throw.
    */
   <E extends Exception> boolean once(String key, String id, LockOptions options, Work<E> work)
       throws E, InterruptedException;
