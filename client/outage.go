@@ -4,20 +4,22 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
+	"net/url"
 	"sync"
 	"time"
 )
 
 const (
-	// probeInterval is how often a client whose requests are waiting checks the sidecar.
-	probeInterval = 5 * time.Second
+	// A waiting request probes after each probeDelay, unless the client has done so within
+	// probeInterval.
+	probeDelay    = 5 * time.Second
+	probeInterval = 10 * time.Second
 	probeTimeout  = 10 * time.Second
 
 	// minWarningInterval limits the log if failures and successes alternate.
 	minWarningInterval = 10 * time.Second
 )
-
-var errStateUnknown = errors.New("the sidecar cannot read the lock from its store; the sidecar's log has the cause")
 
 // outageLog logs the start and the end of an outage that calls are waiting out.
 type outageLog struct {
@@ -68,12 +70,12 @@ func (o *outageLog) claimProbe() bool {
 
 // probeWhileWaiting checks the sidecar and its store until stop is called. A queued request
 // gets no response, so it shows neither a failure nor a recovery.
-func (c *Client) probeWhileWaiting(key string) (stop func()) {
+func (c *Client) probeWhileWaiting() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	timer := time.AfterFunc(probeInterval, func() {
-		for ; ctx.Err() == nil; sleep(ctx, probeInterval) {
+	timer := time.AfterFunc(probeDelay, func() {
+		for ; ctx.Err() == nil; sleep(ctx, probeDelay) {
 			if c.outages.claimProbe() {
-				c.probe(ctx, key)
+				c.probe(ctx)
 			}
 		}
 	})
@@ -83,19 +85,22 @@ func (c *Client) probeWhileWaiting(key string) (stop func()) {
 	}
 }
 
-func (c *Client) probe(waiting context.Context, key string) {
+// probe reads the status, which unlike the holders needs no request to a Kubernetes API server.
+func (c *Client) probe(waiting context.Context) {
 	// Canceling the request would close a connection of the callPool.
 	ctx, cancel := c.withTimeout(context.Background(), probeTimeout)
 	defer cancel()
 
-	snapshot, err := c.Holders(ctx, key)
+	var status struct{ Store string }
+	_, err := c.call(ctx, http.MethodGet, "/", url.Values{"limit": {"0"}}, &status)
 	switch {
 	case waiting.Err() != nil: // the waiting request has a newer result
-	case Temporary(err):
+	case errors.As(err, new(*UnreachableError)):
 		c.outages.failed(err)
-	case snapshot.State == "unknown":
-		c.outages.failed(errStateUnknown)
-	case err == nil:
+	case err != nil: // a refusal says nothing about the waiting request
+	case status.Store != "ok":
+		c.outages.failed(errors.New(status.Store))
+	default:
 		c.outages.succeeded()
 	}
 }

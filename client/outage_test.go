@@ -7,15 +7,15 @@ import (
 )
 
 func TestProbeNoticesAFailedStoreAndItsRecovery(t *testing.T) {
-	state := func(name string) http.HandlerFunc {
-		return func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"state":"`+name+`"}`) }
+	store := func(name string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"store":"`+name+`"}`) }
 	}
-	c, _ := startScripted(t, 0, map[string][]http.HandlerFunc{"GET": {state("unknown"), state("held"), state("unknown")}})
+	c, _ := startScripted(t, 0, map[string][]http.HandlerFunc{"GET": {store("timeout"), store("ok"), store("timeout")}})
 
-	c.probe(testContext(t), "k")
+	c.probe(testContext(t))
 	wantEqual(t, "an outage is logged", c.outages.failing, true)
-	c.probe(testContext(t), "k")
+	c.probe(testContext(t))
 	wantEqual(t, "the recovery is logged", c.outages.failing, false)
-	c.probe(testContext(t), "k")
+	c.probe(testContext(t))
 	wantEqual(t, "another outage is logged at once", c.outages.failing, false)
 }

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"net/url"
 	"strings"
 	"syscall"
 
@@ -80,17 +81,23 @@ func logHungSidecar(t *trial) {
 	d.wantOneOutage()
 }
 
-// A request that is already in the queue gets no response when the store fails.
+// A request that is already in the queue gets no response when the store fails. The client
+// must find out without reading the holders, which costs a request to a Kubernetes API server.
 func logHungStore(t *trial) {
 	redis := redistest.Start(t)
 	s := startSidecarOn(t.T, redis)
 	token := s.acquire("k", "ttl=1h")
-	d := t.driver(s.URL)
+	d := t.driver(s.proxy(changeRequests(func(target *url.URL) {
+		if strings.HasPrefix(target.Path, "/holders/") {
+			t.Errorf("the waiting client requested %s", target.Path)
+		}
+	})))
 	a := d.start("lock", "key=k", "wait_ms=forever")
 	s.awaitWaiters(1)
 
 	redis.Stop()
 	d.awaitLog(outageMessage)
+	d.awaitLog("the store cannot grant locks") // from the sidecar
 	redis.Cont()
 	d.awaitLog(recoveryMessage)
 

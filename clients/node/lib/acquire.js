@@ -89,7 +89,7 @@ async function acquire(settings, key, { waitMs = Infinity, ttlMs, maxHoldMs, not
  * Sends one request. Closing its connection frees whatever it has acquired.
  * @param {import('./settings').Settings} settings
  * @param {string | undefined} id
- * @param {Pick<import('./exchange').Request, 'key' | 'params' | 'timeoutMs' | 'signal'>} request
+ * @param {Pick<import('./exchange').Request, 'params' | 'timeoutMs' | 'signal'> & { key: string }} request
  */
 async function attempt(settings, id, request) {
   const isRun = id !== undefined;
@@ -97,7 +97,7 @@ async function attempt(settings, id, request) {
   const owner = `node-${pid}-${randomUUID()}`;
   const params = { ...request.params, id, owner, bind: 'connection' };
   const stream = new Exchange(settings, { ...request, params, method: 'POST', route: 'locks', stream: true });
-  const stopProbes = outagesOf(settings).probeWhileWaiting(grantKey);
+  const stopProbes = outagesOf(settings).probeWhileWaiting();
   try {
     const sentAt = now();
     const status = await stream.send();

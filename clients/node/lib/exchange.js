@@ -12,8 +12,8 @@ const MAX_TEXT_LENGTH = 16 << 20;
 /**
  * @typedef {object} Request
  * @property {string} method
- * @property {'locks' | 'holders'} route
- * @property {string} key
+ * @property {'locks' | 'holders'} [route] absent for the status
+ * @property {string} [key]
  * @property {Record<string, string | number | boolean | undefined>} [params]
  * @property {boolean} [stream]
  * @property {number} timeoutMs
@@ -206,7 +206,7 @@ class Exchange {
  * @param {import('./settings').Settings} settings
  * @param {Request} request
  */
-function requestOptions(settings, { method, route, key, params = {}, stream }) {
+function requestOptions(settings, { method, route, key = '', params = {}, stream }) {
   const query = Object.entries(params)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${encode(name, String(value))}`);
@@ -216,7 +216,8 @@ function requestOptions(settings, { method, route, key, params = {}, stream }) {
   const token = settings.token();
   if (token) headers.Authorization = `Bearer ${token}`;
 
-  return { ...settings.address, method, headers, path: `/${route}/${encode('key', key)}?${query.join('&')}` };
+  const path = route ? `/${route}/${encode('key', key)}` : '/';
+  return { ...settings.address, method, headers, path: `${path}?${query.join('&')}` };
 }
 
 /**

@@ -2,17 +2,16 @@
 
 const process = require('node:process');
 
-const { isTemporary } = require('./errors');
+const { NoResponseError } = require('./errors');
 const { call } = require('./exchange');
 const { alarm, now } = require('./time');
 
-/** How often a client whose requests are waiting checks the sidecar. */
-const PROBE_INTERVAL_MS = 5 * 1000;
+/** A waiting request probes after each delay, unless the client has done so within the interval. */
+const PROBE_DELAY_MS = 5 * 1000;
+const PROBE_INTERVAL_MS = 10 * 1000;
 const PROBE_TIMEOUT_MS = 10 * 1000;
 /** Limits the log if failures and successes alternate. */
 const MIN_WARNING_INTERVAL_MS = 10 * 1000;
-
-const STATE_UNKNOWN = "the sidecar cannot read the lock from its store; the sidecar's log has the cause";
 
 /** Reports the start and the end of an outage that calls are waiting out. */
 class OutageLog {
@@ -41,16 +40,15 @@ class OutageLog {
   /**
    * Checks the sidecar and its store. A queued request gets no response, so it shows neither a
    * failure nor a recovery.
-   * @param {string} key
    * @returns {() => void} stops the checks
    */
-  probeWhileWaiting(key) {
+  probeWhileWaiting() {
     let waiting = true;
     const tick = async () => {
-      if (now() - this.probedAt >= PROBE_INTERVAL_MS) await this.probe(key, () => waiting);
-      if (waiting) cancel = alarm(now() + PROBE_INTERVAL_MS, tick);
+      if (now() - this.probedAt >= PROBE_INTERVAL_MS) await this.probe(() => waiting);
+      if (waiting) cancel = alarm(now() + PROBE_DELAY_MS, tick);
     };
-    let cancel = alarm(now() + PROBE_INTERVAL_MS, tick);
+    let cancel = alarm(now() + PROBE_DELAY_MS, tick);
 
     return () => {
       waiting = false;
@@ -59,18 +57,19 @@ class OutageLog {
   }
 
   /**
-   * @param {string} key
+   * Reads the status, which unlike the holders needs no request to a Kubernetes API server.
    * @param {() => boolean} isWaiting false if the waiting request has a newer result
    */
-  async probe(key, isWaiting) {
+  async probe(isWaiting) {
     this.probedAt = now();
     try {
-      const { state } = await call(this.settings, { method: 'GET', route: 'holders', key, timeoutMs: PROBE_TIMEOUT_MS });
+      const { store } = await call(this.settings, { method: 'GET', params: { limit: 0 }, timeoutMs: PROBE_TIMEOUT_MS });
       if (!isWaiting()) return;
-      if (state === 'unknown') this.failed(STATE_UNKNOWN);
-      else this.succeeded();
+      if (store === 'ok') this.succeeded();
+      else this.failed(store);
     } catch (error) {
-      if (isWaiting() && isTemporary(error)) this.failed(Object(error).message);
+      // A refusal says nothing about the waiting request.
+      if (isWaiting() && error instanceof NoResponseError) this.failed(error.message);
     }
   }
 }

@@ -49,7 +49,7 @@ async def attempt(
     # With an owner, the sidecar refuses a DELETE that does not name this grant.
     owner = f"py-{os.getpid()}-{os.urandom(8).hex()}"
     target = f"{request.target}&wait={wait}&owner={owner}"
-    check = Check(transport, runtime, outage, request.key)
+    check = Check(transport, runtime, outage)
     sent_at = now()
     try:
         stream = await transport.stream(runtime, "POST", target, deadline, on_silence=check.start)

@@ -7,9 +7,9 @@ from ._clock import now
 from ._errors import Error
 from ._network import out_of_descriptors
 from ._runtime import Background, Runtime
-from ._transport import Transport, escape
+from ._transport import Transport
 
-CHECK_INTERVAL = 5.0
+CHECK_INTERVAL = 10.0
 CHECK_TIMEOUT = 10.0
 MIN_LOG_INTERVAL = 10.0  # between two outages, because requests at a limit fail and succeed in turn
 
@@ -44,11 +44,10 @@ class Check:
     It uses another connection, so that the request keeps its place in the queue.
     """
 
-    def __init__(self, transport: Transport, runtime: Runtime, outage: Outage, key: str) -> None:
+    def __init__(self, transport: Transport, runtime: Runtime, outage: Outage) -> None:
         self._transport = transport
         self._runtime = runtime
         self._outage = outage
-        self._key = key
         self._running: Background | None = None
         self._stopped = False
 
@@ -80,12 +79,7 @@ class Check:
             self._outage.end()
 
     async def _find_problem(self, deadline: float) -> str:
-        # The status names the problem, but it can write to the store. Reading the holders is cheaper.
-        if not self._outage.active:
-            holders = await self._transport.call(self._runtime, "GET", f"/holders/{escape(self._key)}", deadline)
-            if holders.get("state") != "unknown":
-                return ""
-
+        """Reads the status, which unlike the holders needs no request to a Kubernetes API server."""
         status = await self._transport.call(self._runtime, "GET", "/?limit=0", deadline)
         store = status.get("store", "ok")
         return "" if store == "ok" else f"the sidecar reports a problem with its store: {store}"

@@ -116,7 +116,7 @@ final class Acquisition {
   }
 
   private Exchange openStream(Request request, double timeoutMs) throws InterruptedException {
-    OutageLog.Probes probes = sidecar.outages.probeWhileWaiting(grantKey);
+    OutageLog.Probes probes = sidecar.outages.probeWhileWaiting();
     try {
       return sidecar.stream(request, timeoutMs);
     } finally {

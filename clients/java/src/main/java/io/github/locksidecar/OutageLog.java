@@ -7,16 +7,13 @@ import java.util.concurrent.Future;
 
 /** Logs the start and the end of an outage that calls are waiting out. */
 final class OutageLog {
-  /** How often a client whose requests are waiting checks the sidecar. */
-  private static final double PROBE_INTERVAL_MS = 5000;
-
+  // A waiting request probes after each delay, unless the client has done so within the interval.
+  private static final double PROBE_DELAY_MS = 5000;
+  private static final double PROBE_INTERVAL_MS = 10_000;
   private static final double PROBE_TIMEOUT_MS = 10_000;
 
   /** Limits the log if failures and successes alternate. */
   private static final double MIN_WARNING_INTERVAL_MS = 10_000;
-
-  private static final String STATE_UNKNOWN =
-      "the sidecar cannot read the lock from its store; the sidecar's log has the cause";
 
   private final Sidecar sidecar;
 
@@ -55,8 +52,8 @@ final class OutageLog {
    * Checks the sidecar and its store until the result is stopped. A queued request gets no
    * response, so it shows neither a failure nor a recovery.
    */
-  Probes probeWhileWaiting(String key) {
-    var probes = new Probes(key);
+  Probes probeWhileWaiting() {
+    var probes = new Probes();
     probes.schedule();
     return probes;
   }
@@ -72,13 +69,8 @@ final class OutageLog {
 
   /** The checks for one waiting request. */
   final class Probes {
-    private final String key;
     private volatile boolean stopped; // the waiting request then has a newer result
     private volatile Future<?> timer;
-
-    private Probes(String key) {
-      this.key = key;
-    }
 
     void stop() {
       stopped = true;
@@ -86,7 +78,7 @@ final class OutageLog {
     }
 
     private void schedule() {
-      timer = Background.schedule(PROBE_INTERVAL_MS, this::tick);
+      timer = Background.schedule(PROBE_DELAY_MS, this::tick);
     }
 
     private void tick() {
@@ -100,19 +92,21 @@ final class OutageLog {
       }
     }
 
+    /** Reads the status, which unlike the holders needs no request to a Kubernetes API server. */
     private void probe() {
       try {
-        Json holders = sidecar.call(new Request("GET", "holders", key), PROBE_TIMEOUT_MS);
+        String store = sidecar.call(Request.status(), PROBE_TIMEOUT_MS).string("store");
         if (stopped) {
           return;
         }
-        if (holders.string("state").equals("unknown")) {
-          failed(STATE_UNKNOWN);
-        } else {
+        if (store.equals("ok")) {
           succeeded();
+        } else {
+          failed(store);
         }
       } catch (LockException e) {
-        if (!stopped && e.isTemporary()) {
+        // A refusal says nothing about the waiting request.
+        if (!stopped && e instanceof NoResponseException) {
           failed(e.getMessage());
         }
       } catch (InterruptedException e) {

@@ -13,8 +13,17 @@ final class Request {
   private final StringJoiner query = new StringJoiner("&");
 
   Request(String method, String route, String key) {
+    this(method, "/" + route + "/" + encode("key", Objects.requireNonNull(key, "the key is null")));
+  }
+
+  private Request(String method, String path) {
     this.method = method;
-    this.path = "/" + route + "/" + encode("key", Objects.requireNonNull(key, "the key is null"));
+    this.path = path;
+  }
+
+  /** Returns the request for the sidecar's status, without any locks. */
+  static Request status() {
+    return new Request("GET", "/").with("limit", 0);
   }
 
   /** Adds a parameter, unless the value is null. */
