@@ -62,7 +62,7 @@ func logRefusedPassword(t *trial) {
 
 	_, d := t.start("REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr())
 	a := d.start("lock", "key=k", "wait_ms=forever")
-	d.awaitLog("credentials") // from the sidecar's detail
+	d.awaitLog("LOCKSIDECAR_REDIS_PASSWORD") // from the sidecar's detail
 
 	setPassword("")
 	a.want("entered")
