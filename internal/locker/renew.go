@@ -84,6 +84,9 @@ func (l *Locker) renew(ctx context.Context, c *claim, ttl time.Duration) error {
 	start := time.Now()
 	err := c.remote.Renew(ctx, renewal)
 	l.cfg.Observer.Called("renew", time.Since(start), err)
+	if renewal.AttemptTimeout > 0 {
+		l.table.noteLastAttempt(c, renewal.TTL)
+	}
 
 	if store.IsLoss(err) {
 		return fmt.Errorf("%w: %w", renewer.ErrLost, err)
@@ -101,6 +104,9 @@ func (t *table) beginRenewal(c *claim, ttl time.Duration) (renewal store.Renewal
 	}
 
 	renewal.Note = c.nextNote()
+	if t.cfg.adapts(c.remote) {
+		renewal.AttemptTimeout = t.cfg.backgroundTimeout(c.remote, c.TTL)
+	}
 	c.held.notes.inFlight = append(c.held.notes.inFlight, renewal.Note)
 	if ttl > 0 {
 		now := t.cfg.Now()
@@ -108,6 +114,14 @@ func (t *table) beginRenewal(c *claim, ttl time.Duration) (renewal store.Renewal
 		c.StoreUntil = max(c.StoreUntil, now.Add(t.cfg.backgroundTimeout(c.remote, c.TTL)+renewal.TTL))
 	}
 	return renewal, true
+}
+
+// noteLastAttempt records that a renewal may have taken effect only now, after several attempts.
+func (t *table) noteLastAttempt(c *claim, ttl time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	c.StoreUntil = max(c.StoreUntil, t.cfg.Now().Add(ttl))
 }
 
 // leaseChanged is the watchdog's notification of a renewal, a failure or a loss.

@@ -142,6 +142,10 @@ type AcquireResult struct {
 type Renewal struct {
 	TTL  time.Duration // from now; never shortens the lock. 0 only verifies it.
 	Note string
+
+	// AttemptTimeout is set for an [Adaptive] claim, which may need several attempts because of
+	// conflicts. It limits each of them, and the context limits their sum.
+	AttemptTimeout time.Duration
 }
 
 // ReleaseResult is the result of Release.

@@ -49,7 +49,7 @@ func (r *minHoldRate) add(now clock.Instant, length time.Duration, budget int) (
 func (s *Store) countMinHold(length time.Duration) {
 	budget := s.cfg.Limits.DoneRecords
 	if budget > 0 && s.minHolds.add(s.cfg.Now(), length, budget) {
-		s.cfg.Log.Warn("at this rate, done records will exceed the store's budget; shorten keep, or use Redis or PostgreSQL for an ID per message",
+		s.cfg.Log.Warn("done records will exceed the store's budget; shorten keep, or use another store",
 			"budget", budget, "keep", length.Round(time.Second))
 	}
 }

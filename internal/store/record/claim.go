@@ -95,7 +95,7 @@ func (c *claim) acquireRequest(ticket int64) *request {
 }
 
 func (c *claim) Renew(ctx context.Context, renewal store.Renewal) error {
-	r := &request{essential: true, urgent: true, settles: true, maxClockAge: renewal.TTL}
+	r := &request{essential: true, urgent: true, settles: true, maxClockAge: renewal.TTL, attemptTimeout: renewal.AttemptTimeout}
 	_, err := do(ctx, c.s, c.spec.Key, r, func(st *step) (struct{}, error) {
 		return struct{}{}, st.renew(c.spec.Token.Reveal(), renewal)
 	})

@@ -184,7 +184,7 @@ func TestSlowPingIsReused(t *testing.T) {
 }
 
 func TestContendersDoNotDelayRenewals(t *testing.T) {
-	contend(t, 100*time.Millisecond, 5*time.Second)
+	contend(t, 300*time.Millisecond, 5*time.Second)
 }
 
 func TestContendersOnASlowStoreEndNoLock(t *testing.T) {
@@ -196,8 +196,8 @@ func contend(t *testing.T, latency, maxDelay time.Duration) {
 	inEachWorld(t, func(w *world) {
 		fleet := w.newFleet(13)
 		leader := fleet[0].mustLock(ttl)
-		for _, s := range fleet {
-			s.link.setInterceptor(delayBy(latency))
+		for i, s := range fleet {
+			s.link.setInterceptor(delayBy(latency * time.Duration(36-i) / 30)) // the leader is the slowest
 		}
 
 		ctx, stop := context.WithCancel(w.Context())

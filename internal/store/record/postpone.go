@@ -8,15 +8,13 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
-// A renewal must win a compare-and-swap against all waiters that join or leave. If it is late
-// while they keep writing, they pause. A holder need not renew, so the period is limited unless
-// the store is slow.
+// A renewal must win a compare-and-swap against all waiters that join or leave. While it is late,
+// they leave a pause between their writes. They do not stop, because a holder need not renew.
 const (
-	postponeFrom  = time.Second // after the renewal was due
-	postponeUntil = 5 * time.Second
-	writePause    = 2 * time.Second
+	postponeFrom = 500 * time.Millisecond // after the renewal was due
+	writePause   = 4 * time.Second
 
-	postponedRetryDelay = 250 * time.Millisecond
+	postponedRetryDelay = 500 * time.Millisecond
 )
 
 var errPostponed = errors.New("the write must wait for a holder's renewal")
@@ -28,9 +26,8 @@ func (a *attempt) mustPostpone(st *step) bool {
 		return false
 	}
 
-	onlyPolls := a.batch.all(func(r *request) bool { return r.cache == cacheIfNotified })
 	slow := a.suggestedTimeout() > store.MaxRequestTimeout
-	busy := st.time.now()-old.Written < writePause.Microseconds()
+	busy := st.time.now()-old.lastWriteOfAWaiter() < writePause.Microseconds()
 
 	return slices.ContainsFunc(st.Holders, func(h Holder) bool {
 		if h.Offer || h.Ended != "" || h.Foreign || h.Process == a.process {
@@ -39,12 +36,23 @@ func (a *attempt) mustPostpone(st *step) bool {
 
 		late := st.sinceRenewalWasDue(h)
 		if slow {
-			// A renewal has time for only one conflict, and a poll need not cause it.
+			// A slow renewal has time for only one conflict, and may be under way at any moment.
 			hasRenewed := h.Until.End-h.Until.For > h.Since
-			return late >= 0 || onlyPolls && hasRenewed
+			return late >= 0 || hasRenewed
 		}
-		return busy && h.Process != old.Writer && late >= postponeFrom && late < postponeUntil
+		return busy && late >= postponeFrom
 	})
+}
+
+// lastWriteOfAWaiter also considers appends, which leave Record.Written unchanged.
+func (r *Record) lastWriteOfAWaiter() (last int64) {
+	if !slices.ContainsFunc(r.Holders, func(h Holder) bool { return h.Process == r.Writer }) {
+		last = r.Written
+	}
+	if n := len(r.Queue); n > 0 {
+		last = max(last, r.Queue[n-1].Ticket)
+	}
+	return last
 }
 
 // sinceRenewalWasDue relies on the watchdog's schedule, which renews after a third of the TTL.

@@ -28,6 +28,8 @@ type request struct {
 	cache       cachePolicy   // when the cached record can answer it
 	maxClockAge time.Duration // of the reading that it needs; 0 for any
 
+	attemptTimeout time.Duration // 0 if only the context limits an attempt
+
 	joins    string // the token of a claim that may join the queue
 	leaves   string // the token of a claim that may leave it
 	appended bool   // it may have joined through Appender
@@ -149,6 +151,9 @@ func (b batch) context() (context.Context, context.CancelFunc) {
 		deadline, ok := r.ctx.Deadline()
 		if !ok {
 			deadline = time.Now().Add(defaultTimeout)
+		}
+		if r.attemptTimeout > 0 && time.Until(deadline) > r.attemptTimeout {
+			deadline = time.Now().Add(r.attemptTimeout)
 		}
 		if deadline.After(last) {
 			last = deadline
