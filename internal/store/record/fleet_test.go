@@ -93,6 +93,48 @@ func TestRequestWithoutWaitPassesAQueueOfDeadWaiters(t *testing.T) {
 	})
 }
 
+func TestRequestWithoutWaitGetsALockThatNoWaiterTookAtItsExpiry(t *testing.T) {
+	inEachWorld(t, func(w *world) {
+		w.hold(w.newProcess(), store.ClaimSpec{})
+		w.wait(w.newProcess())
+		w.wait(w.newProcess())
+
+		time.Sleep(ttl + margin + 10*time.Second)
+		w.hold(w.newProcess(), store.ClaimSpec{})
+	})
+}
+
+func TestRequestWithoutWaitOvertakesNoWaiterRightAfterAnExpiry(t *testing.T) {
+	inEachWorld(t, func(w *world) {
+		w.hold(w.newProcess(), store.ClaimSpec{})
+		waiter := w.wait(w.newProcess())
+
+		time.Sleep(ttl + w.kind.config.Margin + 3*time.Second)
+		w.wantRefused(w.newProcess().claim(store.ClaimSpec{}))
+		w.wantGranted(waiter)
+	})
+}
+
+func TestWaiterWhoseDepartureFailedGetsNoOffer(t *testing.T) {
+	inEachWorld(t, func(w *world) {
+		holder, _ := w.hold(w.newProcess(), store.ClaimSpec{})
+		p := w.newProcess()
+		departed := w.wait(p)
+
+		p.link.setInterceptor(func(context.Context, string, func() error) error {
+			return &store.Error{Reason: store.ReasonUnavailable, Certain: true}
+		})
+		if _, err := departed.Release(w.Context(), 0); !store.IsCertain(err) {
+			w.Fatalf("Release = %v, want a failure", err)
+		}
+		p.link.setInterceptor(nil)
+
+		next := w.wait(p)
+		w.release(holder, 0)
+		w.wantGranted(next)
+	})
+}
+
 func TestStandbyHardlyWrites(t *testing.T) {
 	inEachWorld(t, func(w *world) {
 		fleet := w.newFleet(2)

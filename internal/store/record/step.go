@@ -26,6 +26,7 @@ type step struct {
 
 	unguarded    []store.Fence // the former holders that the write assumes not to be
 	minHoldBegan bool
+	expiryMissed bool // no waiter has acted on an expiry; see missedByWaiters
 }
 
 // begin adds this process's waiters, and removes what has run out.
@@ -35,6 +36,7 @@ func (s *step) begin() {
 	})
 	s.addLocalWaiters()
 
+	s.expiryMissed = slices.ContainsFunc(s.Holders, s.missedByWaiters)
 	s.removeHolders(func(h Holder) bool { return !h.Offer && h.Until.For != Forever && s.time.left(h.Until) == 0 })
 	s.withdrawMissedOffers()
 }

@@ -52,6 +52,11 @@ func (s *step) admit(spec store.ClaimSpec, ticket int64) error {
 		s.enqueue(me)
 	}
 
+	// A claim that cannot wait for the result of an offer must not be refused for dead waiters.
+	if !spec.Waits && s.expiryMissed {
+		s.skip(s.waitingProcesses()...)
+	}
+
 	s.serveQueue()
 	if !spec.Waits && len(s.Queue) == 0 && s.admits(spec.Limit) {
 		s.offer(me)

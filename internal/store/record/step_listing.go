@@ -27,8 +27,10 @@ type localWaiter struct {
 	ticket int64 // set by each poll that finds the claim in the queue
 }
 
-// addLocalWaiters adds the waiters of this process that the record does not list.
+// addLocalWaiters adds the waiters of this process that the record does not list. It removes
+// those that have left, because an outage can outlast the retries of a departure.
 func (s *step) addLocalWaiters() {
+	s.Queue = slices.DeleteFunc(s.Queue, func(w Waiter) bool { return w.Process == s.process && s.local[w.Token] == nil })
 	delete(s.Unlisted, s.process)
 	if len(s.local) == 0 {
 		return

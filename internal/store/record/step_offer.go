@@ -72,6 +72,12 @@ func (s *step) withdrawalTurn() (ahead []string, delay time.Duration) {
 	return processes[:position], minWithdrawalDelay + time.Duration(position)*perProcess
 }
 
+// missedByWaiters reports whether a holder expired so long ago that a live waiter would have
+// removed it. That says as much about the waiters as a missed offer.
+func (s *step) missedByWaiters(h Holder) bool {
+	return !h.Offer && h.Until.For != Forever && -s.time.leftByClocks(h.Until) > (offerTimeout+maxWithdrawalDelay).Microseconds()
+}
+
 func (s *step) hasOffer(process string) bool {
 	return slices.ContainsFunc(s.Holders, func(h Holder) bool { return h.Offer && h.Process == process })
 }
