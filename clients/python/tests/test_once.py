@@ -86,6 +86,14 @@ class FutureTest(unittest.TestCase):
         self.assertTrue(locks.once(self.id(), "1", lambda lock: succeeded))
 
 
+class PlainFunctionTest(unittest.TestCase):
+    def test_async_methods_name_the_mistake(self):
+        with self.assertRaisesRegex(TypeError, "async def"):
+            asyncio.run(locks.once_async(self.id(), "1", lambda lock: None))
+        with self.assertRaisesRegex(TypeError, "async def"):
+            asyncio.run(locks.lead_async(self.id(), lambda lock: None))
+
+
 class DescriptorsTest(unittest.TestCase):
     def test_record_needs_no_free_descriptor(self):
         """Another thread takes each descriptor that becomes free, and there is a token file to read."""

@@ -16,7 +16,7 @@ from ._runtime import ASYNCIO, THREADS, run
 from ._settings import Token, parse_url
 from ._transport import Transport
 from ._watch import Watch, get_holders
-from ._work import check_succeeded, not_deferred
+from ._work import awaitable, check_succeeded, not_deferred
 
 T = TypeVar("T")
 
@@ -111,7 +111,7 @@ class Client:
         block = Block(self._transport, self._outage, request)
         try:
             async with block as lock:
-                check_succeeded(await work(lock))
+                check_succeeded(await awaitable(work(lock)))
         except LockHeld as error:
             if block.entered or error.code != "done":
                 raise
@@ -158,7 +158,7 @@ class Client:
             block = Block(self._transport, self._outage, request, leads=True)
             try:
                 async with block as lock:
-                    return await work(lock)
+                    return await awaitable(work(lock))
             except Exception:
                 if not block.lost:
                     raise

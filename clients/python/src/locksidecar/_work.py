@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import inspect
+from collections.abc import Awaitable
 from typing import TypeVar
 
 T = TypeVar("T")
@@ -15,6 +16,13 @@ def not_deferred(result: T) -> T:
         raise TypeError("work is a coroutine function; use once_async or lead_async, or decorate an async def")
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise TypeError("work returned a generator, which would not run under the lock")
+    return result
+
+
+def awaitable(result: Awaitable[T]) -> Awaitable[T]:
+    """Checks the result of a function that must be awaited."""
+    if not inspect.isawaitable(result):
+        raise TypeError("work has run, but returned nothing to await; define it with async def, or use once or lead")
     return result
 
 
