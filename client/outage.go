@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 )
@@ -26,29 +27,34 @@ type outageLog struct {
 	url string
 
 	mu       sync.Mutex
-	failing  bool
+	kinds    []string // of the failures that were logged in this outage
 	warnedAt time.Time
 	probedAt time.Time
 }
 
-func (o *outageLog) failed(err error) {
+// failed logs each kind of failure once in an outage, so that the first does not hide a later one.
+func (o *outageLog) failed(kind string, err error) {
 	o.mu.Lock()
-	isNew := !o.failing && time.Since(o.warnedAt) >= minWarningInterval
+	isFirst := len(o.kinds) == 0
+	isNew := !slices.Contains(o.kinds, kind) && time.Since(o.warnedAt) >= minWarningInterval
 	if isNew {
-		o.failing = true
+		o.kinds = append(o.kinds, kind)
 		o.warnedAt = time.Now()
 	}
 	o.mu.Unlock()
 
-	if isNew {
+	switch {
+	case isNew && isFirst:
 		slog.Warn("locksidecar: locks are unavailable; still waiting", "url", o.url, "err", err)
+	case isNew:
+		slog.Warn("locksidecar: locks are still unavailable", "url", o.url, "err", err)
 	}
 }
 
 func (o *outageLog) succeeded() {
 	o.mu.Lock()
-	wasFailing := o.failing
-	o.failing = false
+	wasFailing := len(o.kinds) > 0
+	o.kinds = nil
 	o.mu.Unlock()
 
 	if wasFailing {
@@ -96,10 +102,10 @@ func (c *Client) probe(waiting context.Context) {
 	switch {
 	case waiting.Err() != nil: // the waiting request has a newer result
 	case errors.As(err, new(*UnreachableError)):
-		c.outages.failed(err)
+		c.outages.failed(Code(err), err)
 	case err != nil: // a refusal says nothing about the waiting request
 	case status.Store != "ok":
-		c.outages.failed(errors.New(status.Store))
+		c.outages.failed("status", errors.New(status.Store))
 	default:
 		c.outages.succeeded()
 	}

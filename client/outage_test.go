@@ -13,9 +13,9 @@ func TestProbeNoticesAFailedStoreAndItsRecovery(t *testing.T) {
 	c, _ := startScripted(t, 0, map[string][]http.HandlerFunc{"GET": {store("timeout"), store("ok"), store("timeout")}})
 
 	c.probe(testContext(t))
-	wantEqual(t, "an outage is logged", c.outages.failing, true)
+	wantEqual(t, "an outage is logged", len(c.outages.kinds) > 0, true)
 	c.probe(testContext(t))
-	wantEqual(t, "the recovery is logged", c.outages.failing, false)
+	wantEqual(t, "the recovery is logged", len(c.outages.kinds) > 0, false)
 	c.probe(testContext(t))
-	wantEqual(t, "another outage is logged at once", c.outages.failing, false)
+	wantEqual(t, "another outage is logged at once", len(c.outages.kinds) > 0, false)
 }

@@ -49,6 +49,7 @@ var scenarios = []struct {
 	// An outage is logged when it begins and when it ends.
 	{"log_missing_sidecar", logMissingSidecar},
 	{"log_refused_password", logRefusedPassword},
+	{"log_changed_cause", logChangedCause},
 	{"log_hung_sidecar", logHungSidecar},
 	{"log_hung_store", logHungStore},
 

@@ -69,6 +69,22 @@ func logRefusedPassword(t *trial) {
 	d.wantOneOutage()
 }
 
+// The first cause of an outage must not hide a later one.
+func logChangedCause(t *trial) {
+	redis := redistest.Start(t)
+	if _, err := redis.Dial().Do("CONFIG", "SET", "requirepass", "example"); err != nil {
+		t.Fatal(err)
+	}
+
+	address := freeAddress()
+	d := t.driver("http://" + address)
+	d.start("lock", "key=k", "wait_ms=forever")
+	d.awaitLog(outageMessage)
+
+	startSidecar(t.T, "LISTEN="+address, "REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr())
+	d.awaitLog("LOCKSIDECAR_REDIS_PASSWORD")
+}
+
 // The kernel still accepts connections for a stopped process.
 func logHungSidecar(t *trial) {
 	s, d := t.start()

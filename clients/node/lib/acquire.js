@@ -79,7 +79,7 @@ async function acquire(settings, key, { waitMs = Infinity, ttlMs, maxHoldMs, not
       if (!isTemporary(error) && !(error instanceof LockHeldError)) throw error;
       // If this side ended the wait, one more attempt finds out who holds the lock.
       if (remaining() === 0 && !endsHere) throw error;
-      if (remaining() > 0 && isTemporary(error)) outages.failed(Object(error).message);
+      if (remaining() > 0 && isTemporary(error)) outages.failed(codeOf(error), Object(error).message);
     }
     await sleep(Math.min(backoff(failures++), remaining()), signal);
   }

@@ -118,7 +118,7 @@ class Client {
         }
       } catch (error) {
         if (!isTemporary(error)) throw error;
-        outagesOf(this.settings).failed(Object(error).message);
+        outagesOf(this.settings).failed(codeOf(error), Object(error).message);
       } finally {
         stream.close();
       }

@@ -18,22 +18,28 @@ class OutageLog {
   /** @param {import('./settings').Settings} settings */
   constructor(settings) {
     this.settings = settings;
-    this.failing = false;
+    /** @type {Set<string>} the kinds of failure that were logged in this outage */
+    this.kinds = new Set();
     this.warnedAt = -Infinity;
     this.probedAt = -Infinity;
   }
 
-  /** @param {string} cause */
-  failed(cause) {
-    if (this.failing || now() - this.warnedAt < MIN_WARNING_INTERVAL_MS) return;
-    this.failing = true;
+  /**
+   * Logs each kind of failure once in an outage, so that the first does not hide a later one.
+   * @param {string} kind
+   * @param {string} cause
+   */
+  failed(kind, cause) {
+    if (this.kinds.has(kind) || now() - this.warnedAt < MIN_WARNING_INTERVAL_MS) return;
+    const state = this.kinds.size === 0 ? 'unavailable; still waiting for' : 'still unavailable at';
+    this.kinds.add(kind);
     this.warnedAt = now();
-    process.emitWarning(`locks are unavailable; still waiting for ${this.settings.url}: ${cause}`, 'LocksidecarWarning');
+    process.emitWarning(`locks are ${state} ${this.settings.url}: ${cause}`, 'LocksidecarWarning');
   }
 
   succeeded() {
-    if (!this.failing) return;
-    this.failing = false;
+    if (this.kinds.size === 0) return;
+    this.kinds.clear();
     process.emitWarning(`locks are available again at ${this.settings.url}`, 'LocksidecarWarning');
   }
 
@@ -66,10 +72,10 @@ class OutageLog {
       const { store } = await call(this.settings, { method: 'GET', params: { limit: 0 }, timeoutMs: PROBE_TIMEOUT_MS });
       if (!isWaiting()) return;
       if (store === 'ok') this.succeeded();
-      else this.failed(store);
+      else this.failed('status', store);
     } catch (error) {
       // A refusal says nothing about the waiting request.
-      if (isWaiting() && error instanceof NoResponseError) this.failed(error.message);
+      if (isWaiting() && error instanceof NoResponseError) this.failed(error.code, error.message);
     }
   }
 }

@@ -39,7 +39,7 @@ async def acquire(transport: Transport, runtime: Runtime, outage: Outage, reques
             if not retry or wait.remaining() == 0:
                 raise
             if is_temporary(error):
-                outage.begin(error)
+                outage.begin(error.code, error)
         await runtime.sleep(min(backoff.next(), wait.remaining()))
 
 

@@ -21,20 +21,22 @@ class Outage:
     """Is shared by a client's calls, so that an outage is logged once."""
 
     def __init__(self, url: str) -> None:
-        self.active = False
         self.checked_at = -math.inf
         self._url = url
+        self._kinds: set[str] = set()  # of the failures that were logged in this outage
         self._logged_at = -math.inf
 
-    def begin(self, problem: object) -> None:
-        if not self.active and now() - self._logged_at >= MIN_LOG_INTERVAL:
-            self.active = True
+    def begin(self, kind: str, problem: object) -> None:
+        """Logs each kind of failure once in an outage, so that the first does not hide a later one."""
+        if kind not in self._kinds and now() - self._logged_at >= MIN_LOG_INTERVAL:
+            state = "still unavailable" if self._kinds else "unavailable; still waiting"
+            self._kinds.add(kind)
             self._logged_at = now()
-            log.warning("locksidecar: locks are unavailable; still waiting (%s): %s", self._url, problem)
+            log.warning("locksidecar: locks are %s (%s): %s", state, self._url, problem)
 
     def end(self) -> None:
-        if self.active:
-            self.active = False
+        if self._kinds:
+            self._kinds.clear()
             log.warning("locksidecar: locks are available again (%s)", self._url)
 
 
@@ -64,17 +66,18 @@ class Check:
             self._running.cancel()
 
     async def _run(self) -> None:
+        kind = "status"
         try:
             problem = await self._find_problem(now() + CHECK_TIMEOUT)
         except Error as error:
             if error.status or out_of_descriptors(error.__cause__):
                 return  # this says nothing about the request that waits
-            problem = str(error)
+            kind, problem = error.code, str(error)
 
         if self._stopped:
             return
         if problem:
-            self._outage.begin(problem)
+            self._outage.begin(kind, problem)
         else:
             self._outage.end()
 

@@ -52,7 +52,7 @@ class Watch:
             except Error as error:
                 if not is_temporary(error):
                     raise
-                self._outage.begin(error)
+                self._outage.begin(error.code, error)
                 self._reported = True
             await self._runtime.sleep(backoff.next())
 

@@ -66,7 +66,7 @@ final class Acquisition {
     if (e instanceof LockHeldException || e.code().equals("done")) {
       sidecar.outages.succeeded();
     } else if (e.isTemporary() && remainingMs() > 0) {
-      sidecar.outages.failed(e.getMessage());
+      sidecar.outages.failed(e.code(), e.getMessage());
     }
   }
 

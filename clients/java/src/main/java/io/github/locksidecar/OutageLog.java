@@ -3,6 +3,8 @@ package io.github.locksidecar;
 import static java.lang.System.Logger.Level.INFO;
 import static java.lang.System.Logger.Level.WARNING;
 
+import java.util.HashSet;
+import java.util.Set;
 import java.util.concurrent.Future;
 
 /** Logs the start and the end of an outage that calls are waiting out. */
@@ -18,7 +20,7 @@ final class OutageLog {
   private final Sidecar sidecar;
 
   // Guarded by this.
-  private boolean failing;
+  private final Set<String> kinds = new HashSet<>(); // of the failures logged in this outage
   private double warnedAt = Double.NEGATIVE_INFINITY;
   private double probedAt = Double.NEGATIVE_INFINITY;
 
@@ -26,24 +28,26 @@ final class OutageLog {
     this.sidecar = sidecar;
   }
 
-  void failed(String cause) {
+  /** Logs each kind of failure once in an outage, so that the first does not hide a later one. */
+  void failed(String kind, String cause) {
+    String state;
     synchronized (this) {
-      if (failing || Background.now() - warnedAt < MIN_WARNING_INTERVAL_MS) {
+      if (kinds.contains(kind) || Background.now() - warnedAt < MIN_WARNING_INTERVAL_MS) {
         return;
       }
-      failing = true;
+      state = kinds.isEmpty() ? "unavailable; still waiting for " : "still unavailable at ";
+      kinds.add(kind);
       warnedAt = Background.now();
     }
-    String url = sidecar.endpoint.url;
-    sidecar.logger.log(WARNING, "locks are unavailable; still waiting for " + url + ": " + cause);
+    sidecar.logger.log(WARNING, "locks are " + state + sidecar.endpoint.url + ": " + cause);
   }
 
   void succeeded() {
     synchronized (this) {
-      if (!failing) {
+      if (kinds.isEmpty()) {
         return;
       }
-      failing = false;
+      kinds.clear();
     }
     sidecar.logger.log(INFO, "locks are available again at " + sidecar.endpoint.url);
   }
@@ -102,12 +106,12 @@ final class OutageLog {
         if (store.equals("ok")) {
           succeeded();
         } else {
-          failed(store);
+          failed("status", store);
         }
       } catch (LockException e) {
         // A refusal says nothing about the waiting request.
         if (!stopped && e instanceof NoResponseException) {
-          failed(e.getMessage());
+          failed(e.code(), e.getMessage());
         }
       } catch (InterruptedException e) {
         return;

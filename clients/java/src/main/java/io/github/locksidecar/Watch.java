@@ -42,7 +42,7 @@ final class Watch implements AutoCloseable {
       if (!e.isTemporary()) {
         throw e;
       }
-      sidecar.outages.failed(e.getMessage());
+      sidecar.outages.failed(e.code(), e.getMessage());
       return null;
     }
   }
