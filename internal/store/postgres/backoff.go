@@ -45,7 +45,8 @@ func (b *connectBackoff) record(err error) {
 	case err == nil:
 		b.delay.Reset()
 		b.until = time.Time{}
-	case hasCode(err, codeTooManyConnections), errors.Is(err, errIncomplete), errors.Is(err, errNotCreated), errors.Is(err, errPublished):
+	case hasCode(err, codeTooManyConnections), errors.Is(err, errIncomplete), errors.Is(err, errNotCreated),
+		errors.Is(err, errPublished), errors.Is(err, errMayNotCreate):
 		b.delay.Max = maxConnectDelay
 		b.refusal = err
 		b.until = time.Now().Add(b.delay.Next(minConnectDelay))

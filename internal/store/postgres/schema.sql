@@ -149,7 +149,7 @@ BEGIN
     ELSIF old_version = 0 THEN
       INSERT INTO {{schema}}.lock_records
       VALUES (lock_prefix, lock_key, next_version, new_record, new_keep_until, date_trunc('hour', new_keep_until))
-      ON CONFLICT DO NOTHING;
+      ON CONFLICT (prefix, key) DO NOTHING; -- fails while a restore has not added the primary key
     ELSE
       UPDATE {{schema}}.lock_records
       SET version = next_version, record = new_record, keep_until = new_keep_until, keep_hour = date_trunc('hour', new_keep_until)

@@ -21,12 +21,20 @@ var (
 	errPublished = refusal(store.ReasonUnavailable, "the lock tables are missing, and a publication would include them, which stops logical replication; "+
 		"have an administrator run the SQL that `locksidecar schema` prints on each subscriber and then on this database, as docs/postgres.md describes", nil)
 
+	errMayNotCreate = refusal(store.ReasonAuthFailed, "the lock tables are missing, and the role lacks a privilege to create them; "+
+		"have an administrator run the SQL that `locksidecar schema` prints", nil)
+
 	errSchemaVersion = refusal(store.ReasonFailed, "the schema belongs to another version of locksidecar; upgrade this sidecar", nil)
 )
 
 // requiredObjects are those of presentSQL that a sidecar needs. A restore adds the primary keys
 // after the rows. An earlier write could grant a lock twice, and make the restore fail.
 var requiredObjects = []string{"lock_schema", "lock_records", "lock_records_pkey", "lock_grants", "lock_grants_pkey", "lock_swap"}
+
+// mayCreateSQL avoids an attempt that would fail, for which the server would log the whole script.
+const mayCreateSQL = `coalesce(
+	(SELECT pg_catalog.has_schema_privilege(oid, 'CREATE') FROM pg_catalog.pg_namespace WHERE nspname = '{{name}}'),
+	pg_catalog.has_database_privilege(pg_catalog.current_database(), 'CREATE'))`
 
 // ensureSchema fails unless the schema is complete. It creates the schema only if this process
 // has never seen a part of it, because a restore fails if its objects exist.
@@ -36,8 +44,9 @@ func (b *backend) ensureSchema(ctx context.Context, conn *pgx.Conn) error {
 	}
 
 	var present []string
-	var published bool
-	if err := conn.QueryRow(ctx, b.schema.expand(`SELECT {{present}}, {{published}}`)).Scan(&present, &published); err != nil {
+	var published, mayCreate bool
+	query := b.schema.expand(`SELECT {{present}}, {{published}}, ` + mayCreateSQL)
+	if err := conn.QueryRow(ctx, query).Scan(&present, &published, &mayCreate); err != nil {
 		return err
 	}
 	if len(present) > 0 {
@@ -56,6 +65,8 @@ func (b *backend) ensureSchema(ctx context.Context, conn *pgx.Conn) error {
 		return errPublished
 	case b.schemaSeen.Load():
 		return errIncomplete
+	case !mayCreate:
+		return errMayNotCreate
 	}
 	return b.createSchema(ctx, conn)
 }

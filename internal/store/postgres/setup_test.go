@@ -176,6 +176,39 @@ func TestSetUp(t *testing.T) {
 		sidecar.Must(201, "POST", "/locks/k?wait=1m", "")
 	})
 
+	// The server logs the whole text of a statement that fails.
+	for name, prepare := range map[string]string{
+		"a schema":       "",
+		"in that schema": "CREATE SCHEMA locksidecar; GRANT USAGE ON SCHEMA locksidecar TO locks; GRANT CREATE ON DATABASE :DBNAME TO locks",
+	} {
+		t.Run("is not attempted by a role that may not create "+name, func(t *testing.T) {
+			db := newDatabase(t, server, owner)
+			db.psql(owner, prepare)
+			logged := len(server.Log())
+
+			p := db.open("locks")
+			wantFailure(t, p.Ping(request(t)), store.ReasonAuthFailed, "locksidecar schema")
+			if log := server.Log()[logged:]; strings.Contains(log, "permission denied") {
+				t.Errorf("the server logged an error in %d lines, want none", strings.Count(log, "\n"))
+			}
+
+			db.runScript(owner, "locks")
+			db.wantUsable(p, "locks")
+		})
+	}
+
+	// A restore adds the primary keys one at a time, and an idle connection may not notice it.
+	// Two sidecars could then each insert a record for the same key.
+	t.Run("needs the records' primary key on an open connection", func(t *testing.T) {
+		db := newDatabase(t, server, owner)
+		p := db.open(owner)
+		db.wantUsable(p, owner)
+		db.psql(owner, "ALTER TABLE locksidecar.lock_records DROP CONSTRAINT lock_records_pkey")
+
+		_, err := p.claim(store.ClaimSpec{}).Acquire(request(t), 0)
+		wantFailure(t, err, store.ReasonUnavailable, "restore")
+	})
+
 	// A migration tool drops what its model lacks.
 	t.Run("repairs what is missing", func(t *testing.T) {
 		db := newDatabase(t, server, owner)
