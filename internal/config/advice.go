@@ -7,10 +7,10 @@ import (
 )
 
 // Advise adds the settings to check to the description of a store's failure. It leaves the
-// description alone if that names a setting, or if no setting can be the cause.
+// description alone if that names a setting or a command, or if no setting can be the cause.
 func (s Settings) Advise(description string, reason store.Reason) string {
 	advice := s.advice(reason)
-	if advice == "" || strings.Contains(description, Prefix) {
+	if advice == "" || strings.Contains(description, Prefix) || strings.Contains(description, "`locksidecar ") {
 		return description
 	}
 	return description + "; " + advice

@@ -32,5 +32,7 @@ func TestAdviceLeavesABetterDescriptionAlone(t *testing.T) {
 	s := Settings{StoreKind: KindPostgres}
 	const specific = "check LOCKSIDECAR_POSTGRES_SCHEMA"
 	verify.Equal(t, "description with a setting", s.Advise(specific, store.ReasonUnavailable), specific)
+	const command = "run the SQL that `locksidecar schema` prints"
+	verify.Equal(t, "description with a command", s.Advise(command, store.ReasonUnavailable), command)
 	verify.Equal(t, "description of a full disk", s.Advise("disk full", store.ReasonWriteRefused), "disk full")
 }
