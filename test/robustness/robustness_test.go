@@ -101,6 +101,7 @@ func testScenario(t *testing.T, s scenario) {
 
 	h := run(t, s)
 	t.Log(h.Summary())
+	t.Log(h.ViewSummary())
 	logged := make(map[string]bool)
 	for _, w := range h.Workloads {
 		if !logged[w.KeyPrefix] {

@@ -28,6 +28,7 @@ var Checks = []Check{
 	{"availability", checkAvailability},
 	{"progress", checkProgress},
 	{"request-rate", checkRequestRate},
+	{"views", checkViews},
 	{"leftovers", checkLeftovers},
 	{"crashes", checkCrashes},
 	{"workload", checkWorkload},
