@@ -2542,11 +2542,13 @@ components:
         done: {description: The minimum hold is the record of a successful run. Absent otherwise, const: true}
         transaction:
           description: Only on PostgreSQL. The grant of `holder` has ended, but an open transaction still guards it
-          type: object
-          additionalProperties: false
-          properties:
-            pid: {description: The process ID of its database session. Absent if unknown, type: integer, minimum: 1}
+          $ref: '#/components/schemas/Transaction'
         refusal: {description: Why a key without a known holder cannot be acquired, $ref: '#/components/schemas/Refusal'}
+    Transaction:
+      type: object
+      additionalProperties: false
+      properties:
+        pid: {description: The process ID of its database session. Absent if unknown, type: integer, minimum: 1}
     Refusal:
       description: The error that an acquisition would get
       type: object
@@ -2588,6 +2590,8 @@ components:
           description: Ordered by fencing token. Empty unless the state is `held`
           type: array
           items: {$ref: '#/components/schemas/KeyHolder'}
+        transaction: {description: An open transaction keeps the `free` key unavailable, $ref: '#/components/schemas/Transaction'}
+        refusal: {description: Why the store refuses the `free` key, $ref: '#/components/schemas/Refusal'}
     KeyHolder:
       type: object
       additionalProperties: false

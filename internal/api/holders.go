@@ -10,6 +10,10 @@ type Holders struct {
 	Key     store.Key       `json:"key"`
 	State   store.LockState `json:"state"`
 	Holders []KeyHolder     `json:"holders"` // empty unless the state is held
+
+	// Why a key without a holder is unavailable. The state is free nevertheless.
+	Transaction *Transaction `json:"transaction,omitempty"`
+	Refusal     *Refusal     `json:"refusal,omitempty"`
 }
 
 // KeyHolder is one holder of a lock. Another program's lock has an empty Pod.

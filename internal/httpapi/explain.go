@@ -37,6 +37,22 @@ func (h *handler) refusalOfUnlistedKeys(ctx context.Context) *api.Refusal {
 	return describeKey(unusedKey, stored, nil).Refusal
 }
 
+// explainHolders adds why the store would refuse a key without a holder, and reports
+// whether it would. The text has no countdown, which would be an event in every second.
+func explainHolders(ctx context.Context, source HolderSource, holders *api.Holders) bool {
+	stored, err := source.Inspect(ctx, holders.Key)
+	info := describeKey(holders.Key, stored, err)
+
+	holders.Transaction = info.Transaction
+	if info.State == store.LockUnknown {
+		holders.Refusal = info.Refusal
+	}
+	if store.IsRecovering(stored.Refusal) {
+		holders.Refusal.Detail = api.DescribeRestartGuard(nil)
+	}
+	return holders.Transaction != nil || holders.Refusal != nil
+}
+
 // describeKey converts the result of Locks.Inspect.
 func describeKey(key store.Key, stored store.LockInfo, err error) *api.LockInfo {
 	refusal := cmp.Or(err, stored.Refusal)

@@ -89,6 +89,21 @@ func TestRefusalsAreNotCalledFree(t *testing.T) {
 	}
 }
 
+func TestHoldersSayWhyAKeyWithoutOneIsUnavailable(t *testing.T) {
+	guard := &store.Error{Reason: store.ReasonRecovering, Err: store.RestartGuardError{Left: 5 * time.Second}}
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		locks := local.Locks
+		for rest, info := range map[string]store.LockInfo{
+			`,"transaction":{"pid":7}}`:             {State: store.LockHeld, Guarded: true, SessionPID: 7},
+			`,"refusal":{"code":"store_recovering"`: {State: store.LockFree, Refusal: guard},
+			`}`:                                     {State: store.LockFree, Refusal: locker.ErrTooManyLocks}, // other pods can acquire it
+		} {
+			local.Locks = fixedState{Locks: locks, info: info}
+			expect(t, local, "GET /holders/k", 200, `"state":"free","holders":[]`+rest)
+		}
+	})
+}
+
 func TestTypicalMistakesLeadToTheCure(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
 		expect(t, local, "GET /locks/k", 404, "send POST")

@@ -25,7 +25,12 @@ func (h *handler) getHolders(w http.ResponseWriter, r *http.Request, in *input) 
 	if err != nil {
 		h.Log.Debug("cannot read the lock's holder from the store", "key", string(in.key), "err", err)
 	}
-	return respond(w, r, http.StatusOK, api.NewHolders(in.key, grants, err))
+
+	holders := api.NewHolders(in.key, grants, err)
+	if holders.State == store.LockFree {
+		explainHolders(r.Context(), h.Locks, holders)
+	}
+	return respond(w, r, http.StatusOK, holders)
 }
 
 // streamHolders sends the current holders and then each change, until the client

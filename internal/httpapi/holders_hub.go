@@ -14,8 +14,13 @@ import (
 // minReadInterval bounds the read rate of a key whose holders change rapidly.
 const minReadInterval = 25 * time.Millisecond
 
-// HolderSource is the store, as described by [store.HolderReader]. Holders applies a timeout.
+// inspectInterval is how often a key that stays available is inspected. Unlike a read of its
+// holders, that is never served from a cache.
+const inspectInterval = 10 * time.Second
+
+// HolderSource is the store, as described by [store.HolderReader]. Its reads apply a timeout.
 type HolderSource interface {
+	Inspect(ctx context.Context, key store.Key) (store.LockInfo, error)
 	Holders(ctx context.Context, key store.Key) ([]store.Grant, error)
 	WatchHolders(ctx context.Context, key store.Key, changed func())
 }
@@ -87,9 +92,19 @@ func (h *holdersHub) follow(ctx context.Context, key store.Key, t *topic) {
 		}
 	})
 
+	var availableAt time.Time // of the last inspection; zero if the key has been unavailable since
 	for ctx.Err() == nil {
 		grants, err := h.source.Holders(context.WithoutCancel(ctx), key)
-		h.publish(t, api.NewHolders(key, grants, err))
+		holders := api.NewHolders(key, grants, err)
+		switch {
+		case holders.State != store.LockFree:
+			availableAt = time.Time{}
+		case time.Since(availableAt) >= inspectInterval:
+			if !explainHolders(context.WithoutCancel(ctx), h.source, holders) {
+				availableAt = time.Now()
+			}
+		}
+		h.publish(t, holders)
 
 		delay := store.WatchPollInterval
 		for _, grant := range grants {
