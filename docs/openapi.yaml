@@ -2591,7 +2591,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/KeyHolder'}
         transaction: {description: An open transaction keeps the `free` key unavailable, $ref: '#/components/schemas/Transaction'}
-        refusal: {description: Why the store refuses the `free` key, $ref: '#/components/schemas/Refusal'}
+        refusal: {description: Why the state is `unknown` or the store refuses the `free` key, $ref: '#/components/schemas/Refusal'}
     KeyHolder:
       type: object
       additionalProperties: false

@@ -11,7 +11,7 @@ type Holders struct {
 	State   store.LockState `json:"state"`
 	Holders []KeyHolder     `json:"holders"` // empty unless the state is held
 
-	// Why a key without a holder is unavailable. The state is free nevertheless.
+	// Why a key without a holder is unavailable. The state is then free or unknown.
 	Transaction *Transaction `json:"transaction,omitempty"`
 	Refusal     *Refusal     `json:"refusal,omitempty"`
 }

@@ -25,7 +25,12 @@ func (h *handler) inspect(ctx context.Context, key store.Key) *api.LockInfo {
 	if err == nil && stored.State == store.LockUnknown {
 		stored.Refusal = cmp.Or(stored.Refusal, store.ErrKeyConflict)
 	}
-	return describeKey(key, stored, err)
+
+	info := describeKey(key, stored, err)
+	if reason := storeReason(err); reason != "" && h.Advise != nil {
+		info.Refusal.Detail = h.Advise(info.Refusal.Detail, reason)
+	}
+	return info
 }
 
 // refusalOfUnlistedKeys returns why even a key without a holder cannot be acquired, or nil.
@@ -35,6 +40,15 @@ func (h *handler) refusalOfUnlistedKeys(ctx context.Context) *api.Refusal {
 		return nil
 	}
 	return describeKey(unusedKey, stored, nil).Refusal
+}
+
+// describeHolders converts the result of Locks.Holders.
+func describeHolders(key store.Key, grants []store.Grant, err error) *api.Holders {
+	holders := api.NewHolders(key, grants, err)
+	if err != nil {
+		holders.Refusal = describeKey(key, store.LockInfo{}, err).Refusal
+	}
+	return holders
 }
 
 // explainHolders adds why the store would refuse a key without a holder, and reports

@@ -104,6 +104,21 @@ func TestHoldersSayWhyAKeyWithoutOneIsUnavailable(t *testing.T) {
 	})
 }
 
+func TestViewsNameTheSettingsOfAFailedStore(t *testing.T) {
+	denied := &store.Error{Reason: store.ReasonAuthFailed}
+	advise := func(detail string, reason store.Reason) string { return detail + "; advice for " + string(reason) }
+
+	cfg := testConfig(failingStore{err: denied})
+	cfg.Advise = advise
+	expect(t, newHandler(cfg), "GET /locks?all=true", 503, "advice for auth_failed")
+
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		local.Advise = advise
+		local.Locks = fixedState{Locks: local.Locks, err: denied}
+		expect(t, local, "GET /locks/k", 404, "advice for auth_failed")
+	})
+}
+
 func TestTypicalMistakesLeadToTheCure(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
 		expect(t, local, "GET /locks/k", 404, "send POST")

@@ -26,7 +26,7 @@ func (h *handler) getHolders(w http.ResponseWriter, r *http.Request, in *input) 
 		h.Log.Debug("cannot read the lock's holder from the store", "key", string(in.key), "err", err)
 	}
 
-	holders := api.NewHolders(in.key, grants, err)
+	holders := describeHolders(in.key, grants, err)
 	if holders.State == store.LockFree {
 		explainHolders(r.Context(), h.Locks, holders)
 	}

@@ -95,7 +95,7 @@ func (h *holdersHub) follow(ctx context.Context, key store.Key, t *topic) {
 	var availableAt time.Time // of the last inspection; zero if the key has been unavailable since
 	for ctx.Err() == nil {
 		grants, err := h.source.Holders(context.WithoutCancel(ctx), key)
-		holders := api.NewHolders(key, grants, err)
+		holders := describeHolders(key, grants, err)
 		switch {
 		case holders.State != store.LockFree:
 			availableAt = time.Time{}

@@ -92,6 +92,6 @@ func TestLossNamesTheSuccessorIfTheStoreIsFast(t *testing.T) {
 		if took := time.Since(start); took > successorTimeout || strings.Contains(body, `"holder"`) {
 			t.Errorf("got %s after %v, want no holder within %v", body, took, successorTimeout)
 		}
-		expect(t, local, "GET /holders/k", 200, `"state":"unknown","holders":[]`)
+		expect(t, local, "GET /holders/k", 200, `"state":"unknown","holders":[],"refusal":{"code":"store_unavailable"`)
 	})
 }

@@ -125,7 +125,9 @@ func scanProblem(err error) error {
 		detail := "cursor belongs to another store, or the store has failed over; start the listing again"
 		return &problem{Code: "invalid_parameter", Parameter: "cursor", Detail: detail}
 	case hasReason(store.ReasonAuthFailed)(err):
-		return rejectf("store_auth_failed", "listing all locks requires permission to run SCAN in Redis, or to read the key prefix in etcd")
+		// The credentials may be wrong instead, so keep the store's error for the advice and the log.
+		denied := rejectf("store_auth_failed", "listing all locks requires permission to run SCAN in Redis, or to read the key prefix in etcd")
+		return fmt.Errorf("%w: %w", denied, err)
 	default:
 		return err
 	}
