@@ -17,7 +17,7 @@ const handOverWait = 20 * time.Millisecond
 // acquire returns a connection. If the server has no more, requests share those that are open.
 func (p *pool) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	for {
-		pooled, err := p.acquireOpen(ctx)
+		pooled, err := p.acquireFirst(ctx)
 		if !hasCode(err, codeTooManyConnections) {
 			return pooled, err
 		}
@@ -32,6 +32,37 @@ func (p *pool) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 		case <-ctx.Done():
 			return nil, err
 		}
+	}
+}
+
+// acquireFirst takes another request's connection if that is free before a new one is ready.
+// On a slow server, a new one can take much longer.
+func (p *pool) acquireFirst(ctx context.Context) (*pgxpool.Conn, error) {
+	if stat := p.conns.Stat(); stat.IdleConns() > 0 || stat.AcquiredConns() == 0 {
+		return p.acquireOpen(ctx)
+	}
+
+	type result struct {
+		pooled *pgxpool.Conn
+		err    error
+	}
+	ctx, cancel := context.WithCancel(ctx) // the pool keeps a connection that is ready later
+	defer cancel()
+	acquired := make(chan result)
+	go func() {
+		pooled, err := p.acquireOpen(ctx)
+		acquired <- result{pooled, err}
+	}()
+
+	select {
+	case r := <-acquired:
+		return r.pooled, r.err
+	case pooled := <-p.handOver:
+		cancel()
+		if r := <-acquired; r.err == nil {
+			r.pooled.Release()
+		}
+		return pooled, nil
 	}
 }
 

@@ -18,6 +18,8 @@ const (
 	// minBatchTimeout keeps a request with a short timeout from closing a healthy connection,
 	// which takes about eight round trips to replace.
 	minBatchTimeout = time.Second
+
+	longWait = 2 * time.Second // for a connection
 )
 
 // call reads or changes one record.
@@ -33,8 +35,9 @@ type call struct {
 	guarded      []int64
 	wasRead      bool // a read has succeeded, whatever happens to the writes of its batch
 
-	ctx  context.Context
-	done chan *store.Error
+	ctx    context.Context
+	queued time.Time
+	done   chan *store.Error
 }
 
 // batcher sends all calls that wait for a connection in one round trip. Otherwise the network's
@@ -58,6 +61,7 @@ func newBatcher(p *pool, send func(context.Context, *pgx.Conn, []*call) error) *
 // do runs a call once.
 func (b *batcher) do(ctx context.Context, c *call) *store.Error {
 	c.ctx = ctx
+	c.queued = time.Now()
 	c.done = make(chan *store.Error, 1)
 	b.enqueue(c)
 
@@ -123,9 +127,21 @@ func (b *batcher) take() []*call {
 	defer b.mu.Unlock()
 
 	b.sending++
+	b.queue = slices.DeleteFunc(b.queue, (*call).failIfTooLate)
 	calls := slices.Clone(b.queue[:min(len(b.queue), maxBatchSize)])
 	b.queue = slices.Delete(b.queue, 0, len(calls))
 	return calls
+}
+
+// failIfTooLate answers a call that has spent nearly all of its time waiting for a connection.
+// The server is then slow, and a write with an unknown outcome would cost two more round trips.
+func (c *call) failIfTooLate() bool {
+	deadline, ok := c.ctx.Deadline()
+	if !ok || time.Since(c.queued) < longWait || time.Until(deadline) > minBatchTimeout {
+		return false
+	}
+	c.done <- &store.Error{Reason: store.ReasonTimeout, Certain: true, Err: context.DeadlineExceeded}
+	return true
 }
 
 // endBatch reports whether the worker must continue.

@@ -28,7 +28,7 @@ type pool struct {
 	backoff   connectBackoff
 	late      atomic.Pointer[pgconn.PgConn] // waits for a response after its request has timed out
 
-	// handOver passes a connection to a request for which the server has no other.
+	// handOver passes a connection to a request that waits for one.
 	handOver chan *pgxpool.Conn
 }
 
