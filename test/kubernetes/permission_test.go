@@ -41,7 +41,7 @@ func permissionCases(t *test) {
 		s := t.open(process{})
 		t.check(s.Ping(t.context()))
 		t.release(t.hold(s, exclusive), 0)
-		t.wantRefusal(t.acquireError(s, store.ClaimSpec{Key: "other"}), "may not", remedy)
+		t.wantRefusal(t.renew(t.hold(s, store.ClaimSpec{Key: "other"})), "may not update", remedy)
 	})
 
 	t.run("a revoked permission fails the request and the next ping", func(t *test) {
