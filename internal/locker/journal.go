@@ -103,7 +103,7 @@ func (l *Locker) recordLongerTTL(c *claim, ttl time.Duration) error {
 
 // markDirtyLocked includes the claim in the next flushJournal.
 func (t *table) markDirtyLocked(c *claim) {
-	if t.cfg.Journal != nil {
+	if t.cfg.Journal != nil && !c.leftToNextProcess {
 		t.dirty = append(t.dirty, c)
 	}
 }

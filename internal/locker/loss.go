@@ -45,6 +45,13 @@ func (t *table) noteStopLocked(c *claim, now clock.Instant) {
 
 // loseLocked ends a held claim against its client's will, and reports the loss.
 func (t *table) loseLocked(c *claim, cause Cause, now clock.Instant) {
+	// The journal may already be closed. The next process finds the expiry in the old record,
+	// and would report it a second time.
+	if t.shutDown && t.cfg.Journal != nil && (cause == CauseExpired || cause == CauseMaxHold) {
+		c.leftToNextProcess = true
+		c.lossReported = true
+	}
+
 	t.expireLocked(c, cause, now)
 	t.cfg.Observer.Held(now.Sub(c.GrantedAt))
 	t.reportLossLocked(c, cause, now)

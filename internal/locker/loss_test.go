@@ -166,3 +166,22 @@ func TestEachLossIsLoggedAndCountedOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestExpiryBetweenShutdownAndExitIsLeftToTheNextProcess(t *testing.T) {
+	simulate(t, func(e *env, _, _ *sidecar) {
+		var before, after bytes.Buffer
+		logTo := func(log *bytes.Buffer) configOption {
+			return func(c *locker.Config) { c.Log = slog.New(slog.NewTextHandler(log, nil)) }
+		}
+		s := e.startWithJournal().restart(logTo(&before))
+		s.Delivered(s.acquire("k").ID)
+		s.link.Inject(storeDown)
+
+		wantEqual(e, "Left", s.shutDown(locker.ModeGuarded).Left, 1)
+		e.advance(time.Minute)
+		s.restart(logTo(&after))
+
+		wantEqual(e, "losses in the first log", bytes.Count(before.Bytes(), []byte("lock lost")), 0)
+		wantEqual(e, "losses in the second log", bytes.Count(after.Bytes(), []byte("lock lost")), 1)
+	})
+}

@@ -59,7 +59,8 @@ type claim struct {
 	// without journaling it. It is 0 once a client has renewed the lock in this process.
 	promisedUntil clock.Instant
 
-	lossReported bool // see reportLossLocked
+	lossReported      bool // see reportLossLocked
+	leftToNextProcess bool // it expired after the shutdown; see loseLocked
 
 	acquiring *acquisition // set in stateAcquiring
 	held      *holding     // set in stateHeld

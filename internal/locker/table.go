@@ -41,6 +41,7 @@ type table struct {
 	refusal            error         // why new locks are refused; nil if they are accepted
 	dropAt             clock.Instant // when a shutdown in ModeDrop releases all locks
 	exitAt             clock.Instant // the deadline of a shutdown
+	shutDown           bool          // the shutdown has ended
 	dropped            []*claim      // released by the shutdown
 	releasedInShutdown int           // released by clients during the shutdown
 }
