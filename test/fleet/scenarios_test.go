@@ -14,6 +14,7 @@ var waitingScenarios = []scenario{
 	{name: "a standby adds no durable writes", run: idleStandby, skip: map[string]string{
 		"redis":   "a poll writes, but only to memory unless appendfsync is set",
 		"redlock": "as on Redis",
+		"etcd":    "a renewal is no write, so the count would show only when the health checks ran",
 	}},
 	{name: "a sidecar leaves a broken server", run: brokenServer, skip: map[string]string{
 		"redis": "it has one server; the robustness suite covers Sentinel and Cluster",
