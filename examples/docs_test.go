@@ -13,7 +13,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-var pages = []string{"README.md", "docs/using.md", "docs/recipes.md", "docs/http-clients.md", "docs/jobs.md"}
+var pages = []string{"README.md", "docs/guides/locking.md", "docs/guides/recipes.md", "docs/guides/http-clients.md", "docs/jobs.md"}
 
 // TestDocumentedCode runs every code block that names its language. Only addresses
 // and the path of the binary are replaced, and Java and Go get imports. Blocks that run
@@ -62,7 +62,7 @@ func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
 	t.Parallel()
 	const unit = "examples/systemd/locksidecar.service"
 
-	words := []string{findAll(t, "docs/recipes.md", `echo (\S+) \| sudo tee /etc/locksidecar.env`)[0][1]}
+	words := []string{findAll(t, "docs/guides/recipes.md", `echo (\S+) \| sudo tee /etc/locksidecar.env`)[0][1]}
 	for _, setting := range findAll(t, unit, `(?m)^Environment=(.*)`) {
 		words = append(words, setting[1])
 	}
@@ -83,8 +83,8 @@ const rebootKey = " reboot "
 
 func TestRebootPermitOutlastsSidecar(t *testing.T) {
 	t.Parallel()
-	setting := findAll(t, "docs/recipes.md", `LOCKSIDECAR_(SHUTDOWN_MODE=\w+)`)[0][1]
-	transcript := findAll(t, "docs/recipes.md", `\$ .*`+rebootKey+`.*\n.*`)[0][0]
+	setting := findAll(t, "docs/guides/recipes.md", `LOCKSIDECAR_(SHUTDOWN_MODE=\w+)`)[0][1]
+	transcript := findAll(t, "docs/guides/recipes.md", `\$ .*`+rebootKey+`.*\n.*`)[0][0]
 	settings := []string{"REDIS_MODE=single", "REDIS_ADDRS=" + redistest.Start(t).Addr(), setting}
 
 	for range 2 {

@@ -126,7 +126,7 @@ locks:
 
 # What happens to held locks when the pod terminates.
 termination:
-  # -- Shutdown mode: `drop`, `guarded` or `release`; see docs/operations.md#shutdown. Defaults to `guarded`. Annotation: `locksidecar.io/shutdown-mode`.
+  # -- Shutdown mode: `drop`, `guarded` or `release`; see docs/operate/operations.md#shutdown. Defaults to `guarded`. Annotation: `locksidecar.io/shutdown-mode`.
   mode: ""
   # -- How long the sidecar waits for its clients at shutdown. Defaults to `1500ms`, which is also the maximum for `drop` and `guarded`.
   grace: ""

@@ -219,7 +219,7 @@ func TestEtcdEndToEnd(t *testing.T) {
 }
 
 // The servers require TLS with client certificates. The sidecar authenticates as the
-// ACL user from docs/redis.md.
+// ACL user from docs/deploy/stores/redis.md.
 func TestCertificateAndPasswordRotation(t *testing.T) {
 	t.Parallel()
 	oldCA := redistest.NewCA(t)

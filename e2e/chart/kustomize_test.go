@@ -138,10 +138,10 @@ func TestComponentInBaseAndOverlay(t *testing.T) {
 	}
 }
 
-// documented returns the YAML block of docs/kustomize.md that contains text.
+// documented returns the YAML block of docs/deploy/kustomize.md that contains text.
 func documented(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/kustomize.md")
+	page, err := os.ReadFile("../../docs/deploy/kustomize.md")
 	if err != nil {
 		t.Fatal(err)
 	}

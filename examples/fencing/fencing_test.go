@@ -185,14 +185,14 @@ func TestIdempotencyKeyChargesOnce(t *testing.T) {
 }
 
 func TestGuideShowsTheTestedStatements(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/using.md")
+	guide, err := os.ReadFile("../../docs/guides/locking.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for _, statement := range []string{readBalance, writeBalance} {
 		if !strings.Contains(string(guide), statement) {
-			t.Errorf("docs/using.md lacks %s", statement)
+			t.Errorf("docs/guides/locking.md lacks %s", statement)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 # Leader election: one replica leads while the other waits. If the leader loses
 # its lock, exec stops the command. The container then restarts and waits again.
-# With Leases as the store, add --ttl 2m; see docs/kubernetes-store.md#outages-and-ttl.
+# With Leases as the store, add --ttl 2m; see docs/deploy/stores/kubernetes.md#outages-and-ttl.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,5 +1,5 @@
 # deployment.yaml with the sidecar added manually, for clusters without the chart.
-# Replace both locksidecar images with the one you built; see docs/install.md.
+# Replace both locksidecar images with the one you built; see docs/deploy/install.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

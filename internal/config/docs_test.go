@@ -26,7 +26,7 @@ LOCKSIDECAR_POSTGRES_URL=postgres://app@db/shop locksidecar
 
 The variables are read once, at startup. If any is invalid, locksidecar lists all errors and exits with code 2. A
 setting of a store other than the selected one is an error. To change the store, database, schema, Lease namespace or key
-prefix, [stop all workers first](operations.md#move-to-another-store).
+prefix, [stop all workers first](operate/operations.md#move-to-another-store).
 
 ## Value syntax
 

@@ -200,7 +200,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store did not confirm the lock in time",
 		detail:  "the lock was not granted, and the sidecar is undoing the attempt; retry the request",
-		docs:    "The key may appear held until the attempt is undone. Check the store's [latency](operations.md#high-latency-networks).",
+		docs:    "The key may appear held until the attempt is undone. Check the store's [latency](operate/operations.md#high-latency-networks).",
 		matches: is(locker.ErrAcquireUnresolved),
 	},
 	{
@@ -276,7 +276,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store is unavailable",
 		detail:  "retry later; the sidecar's log has the cause",
-		docs:    "The store is unreachable, too slow, loading its data, failing over or past a [limit](kubernetes-store.md#limits). Check the address, network policies, and that both sides agree on TLS.",
+		docs:    "The store is unreachable, too slow, loading its data, failing over or past a [limit](deploy/stores/kubernetes.md#limits). Check the address, network policies, and that both sides agree on TLS.",
 		matches: hasType[*store.Error],
 	},
 
@@ -298,7 +298,7 @@ var problemTypes = []problemType{
 		code:   "invalid_ttl",
 		status: http.StatusBadRequest,
 		title:  "invalid ttl",
-		docs:   "Use a duration with a unit, such as `30s`, from 1 s to LOCKSIDECAR_MAX_TTL. With a [restart guard](redis.md#restart-guard), no TTL may exceed the guard.",
+		docs:   "Use a duration with a unit, such as `30s`, from 1 s to LOCKSIDECAR_MAX_TTL. With a [restart guard](deploy/stores/redis.md#restart-guard), no TTL may exceed the guard.",
 	},
 	{
 		code:   "invalid_wait",
@@ -446,13 +446,13 @@ var problemTypes = []problemType{
 		code:   "queued",
 		status: http.StatusConflict,
 		title:  "the lock is free, but other clients are queued for it",
-		docs:   "Only [older sidecars](operations.md#upgrading) return this. Set `wait` to join the queue.",
+		docs:   "Only [older sidecars](operate/operations.md#upgrading) return this. Set `wait` to join the queue.",
 	},
 	{
 		code:   "invalid_request",
 		status: http.StatusBadRequest,
 		title:  "ambiguous HTTP message framing",
-		docs:   "Only [older sidecars](operations.md#upgrading) return this.",
+		docs:   "Only [older sidecars](operate/operations.md#upgrading) return this.",
 	},
 
 	internalError,

@@ -1,5 +1,5 @@
 # Generated from kustomize/generator by make generate. Do not edit.
-# Adds the sidecar to workloads labelled locksidecar.io/inject: "true". See docs/kustomize.md.
+# Adds the sidecar to workloads labelled locksidecar.io/inject: "true". See docs/deploy/kustomize.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -15,7 +15,7 @@ tests:
           - exp_labels: {severity: critical, cause: expired, instance: "a:5626"}
             exp_annotations:
               summary: "a:5626 lost a lock (cause: expired)"
-              description: &lost The work was interrupted, or two clients worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/troubleshooting.md#my-lock-was-lost has the next steps.
+              description: &lost The work was interrupted, or two clients worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/operate/troubleshooting.md#my-lock-was-lost has the next steps.
           - exp_labels: {severity: critical, cause: taken, instance: "10.0.0.7:5626", namespace: shop, pod: web-0}
             exp_annotations:
               summary: "shop/web-0 lost a lock (cause: taken)"

@@ -1,4 +1,4 @@
-// Package troubleshooting follows the walk-throughs of docs/troubleshooting.md.
+// Package troubleshooting follows the walk-throughs of docs/operate/troubleshooting.md.
 //
 // A walk-through is a section with console blocks. Its test creates the situation, and calls
 // site.follow, which runs the page's commands and compares their output with the page's.
@@ -42,7 +42,7 @@ var (
 
 // readPage returns the steps of each section that has any, by heading.
 func readPage(t *testing.T) map[string][]step {
-	data, err := os.ReadFile(filepath.Join(sidecartest.Root, "docs/troubleshooting.md"))
+	data, err := os.ReadFile(filepath.Join(sidecartest.Root, "docs/operate/troubleshooting.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

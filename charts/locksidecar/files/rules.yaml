@@ -10,7 +10,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} lost a lock (cause: {{ $labels.cause }})"
-          description: The work was interrupted, or two clients worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/troubleshooting.md#my-lock-was-lost has the next steps.
+          description: The work was interrupted, or two clients worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/operate/troubleshooting.md#my-lock-was-lost has the next steps.
       # Three groups of pods must share their locks: those of one store of a release, those that
       # get their settings from one namespace, and those of one workload. The PodMonitor adds the
       # locksidecar_ labels. locksidecar_io_store is the store's name and a hash of its values.

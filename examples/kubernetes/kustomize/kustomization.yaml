@@ -14,5 +14,5 @@ configMapGenerator:
       - LOCKSIDECAR_REDIS_RESTART_GUARD=30s # the same value in all sidecars that share locks
 images:
   - name: ghcr.io/locksidecar/locksidecar
-    newName: locksidecar # the image that you built; see docs/install.md
+    newName: locksidecar # the image that you built; see docs/deploy/install.md
     newTag: dev

@@ -19,7 +19,7 @@ var (
 		"have an administrator run the SQL that `locksidecar schema` prints", nil)
 
 	errPublished = refusal(store.ReasonUnavailable, "the lock tables are missing, and a publication would include them, which stops logical replication; "+
-		"have an administrator run the SQL that `locksidecar schema` prints on each subscriber and then on this database, as docs/postgres.md describes", nil)
+		"have an administrator run the SQL that `locksidecar schema` prints on each subscriber and then on this database, as docs/deploy/stores/postgres.md describes", nil)
 
 	errMayNotCreate = refusal(store.ReasonAuthFailed, "the lock tables are missing, and the role lacks a privilege to create them; "+
 		"have an administrator run the SQL that `locksidecar schema` prints", nil)

@@ -89,7 +89,7 @@ func TestSetUp(t *testing.T) {
 	createLogin(server, "locks", "")
 
 	t.Run("works as the guide describes", func(t *testing.T) {
-		guide, err := os.ReadFile(filepath.Join(sidecartest.Root, "docs/postgres.md"))
+		guide, err := os.ReadFile(filepath.Join(sidecartest.Root, "docs/deploy/stores/postgres.md"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -145,5 +145,5 @@ func adoptedGuardWarning(guard time.Duration) diagnosis.Warning {
 	return diagnosis.Warning{Check: diagnosis.CheckRestartGuard, Message: fmt.Sprintf(
 		"other sidecars use a restart guard of %v: this one obeys it, but not for longer TTLs, "+
 			"and can miss it if it starts just after a data loss; set LOCKSIDECAR_REDIS_RESTART_GUARD=%[1]v, "+
-			"or see docs/redis.md to turn the guard off", guard)}
+			"or see docs/deploy/stores/redis.md to turn the guard off", guard)}
 }

@@ -1,4 +1,4 @@
-# Adds the sidecar to workloads labelled locksidecar.io/inject: "true". See docs/kustomize.md.
+# Adds the sidecar to workloads labelled locksidecar.io/inject: "true". See docs/deploy/kustomize.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
