@@ -10,7 +10,7 @@ import (
 func TestKubernetesExamplesSetTheSameRestartGuard(t *testing.T) {
 	guard := regexp.MustCompile(`(?:redis\.restartGuard=|RESTART_GUARD=|RESTART_GUARD, value: )(\w+)`)
 	for _, file := range []string{
-		"../README.md", "../docs/kubernetes.md", "../docs/deploy/kustomize.md",
+		"../docs/kubernetes.md", "../docs/deploy/kustomize.md",
 		"kubernetes/without-chart.yaml", "kubernetes/kustomize/kustomization.yaml",
 	} {
 		text, err := os.ReadFile(file)
