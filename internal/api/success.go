@@ -1,0 +1,51 @@
+package api
+
+import (
+	"regexp"
+	"strings"
+)
+
+// LastSuccessPath followed by a job's key is the route of its last success.
+const LastSuccessPath = "/last-success/"
+
+// JobStatus is the response to GET /last-success/{key}.
+type JobStatus struct {
+	LastSuccess *Success `json:"last_success"` // nil if none is recorded
+}
+
+// Success describes a successful run of a job.
+type Success struct {
+	ID     string `json:"id"`
+	At     Time   `json:"at"`     // when it was recorded, on the store's clock
+	AgeMS  int64  `json:"age_ms"` // negative if the store's clock has stepped back
+	Host   string `json:"host"`
+	Signal string `json:"signal,omitempty"` // such as SIGTERM, if the job received one before it succeeded
+}
+
+// SignalName matches the name of a signal.
+var SignalName = regexp.MustCompile(`^SIG[A-Z0-9]{1,12}$`)
+
+// The note of a done record starts with "after SIGTERM" if its job received that signal.
+const (
+	signalNotePrefix    = "after "
+	signalNoteSeparator = "; "
+)
+
+// NoteWithSignal returns the note for the done record of a job that succeeded after a signal.
+func NoteWithSignal(note, signal string) string {
+	if note != "" {
+		note = signalNoteSeparator + note
+	}
+	runes := []rune(signalNotePrefix + signal + note)
+	return string(runes[:min(len(runes), MaxNoteLength)])
+}
+
+// SplitSignal is the inverse of [NoteWithSignal]. The signal is empty for any other note.
+func SplitSignal(stored string) (note, signal string) {
+	rest, marked := strings.CutPrefix(stored, signalNotePrefix)
+	signal, note, _ = strings.Cut(rest, signalNoteSeparator)
+	if !marked || !SignalName.MatchString(signal) {
+		return stored, ""
+	}
+	return note, signal
+}
