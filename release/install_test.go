@@ -73,7 +73,7 @@ func (r release) addGoClient(u user) {
 	u.takeLock("./app")
 }
 
-// upgradeGoClient follows docs/operate/operations.md with a program for version 0.4.0, whose client
+// upgradeGoClient follows CHANGELOG.md with a program for version 0.4.0, whose client
 // was a package of the root module.
 func (r release) upgradeGoClient(u user) {
 	u.dir = u.TempDir()

@@ -27,7 +27,9 @@ LOCKSIDECAR_POSTGRES_URL=postgres://app@db/shop locksidecar
 The variables are read once, at startup. If any is invalid, locksidecar lists all errors and exits with code 2. A
 setting of a store other than the selected one is an error. To change the store, database, schema, Lease namespace or key
 prefix, [stop all workers first](operate/operations.md#move-to-another-store).
+`
 
+const syntaxSection = `
 ## Value syntax
 
 - A duration needs a unit: ~1500ms~, ~30s~, ~2h~, ~1d~. The maximum is ~8760h~.
@@ -76,22 +78,19 @@ errors if they fail. Setting ~LOCKSIDECAR_LOG_LEVEL=error~ explicitly hides the 
 
 `
 
-// statedAbove matches the rules that the introduction, the value syntax or the column of defaults states.
-var statedAbove = regexp.MustCompile(`^is required|required with LOCKSIDECAR_STORE|with Redis or Sentinel settings|must not have quotes`)
+// statedElsewhere matches the rules that the introduction, the value syntax or the column of defaults states.
+var statedElsewhere = regexp.MustCompile(`^is required|required with LOCKSIDECAR_STORE|with Redis or Sentinel settings|must not have quotes`)
 
 // configPage returns the content of docs/config.md.
 func configPage() string {
 	l := newLoader(Serve)
 	var page strings.Builder
 
-	page.WriteString(pageIntro + "\n## Settings\n\n| Name | Type | Default | Description |\n|---|---|---|---|\n")
-	for _, v := range l.variables {
-		page.WriteString(settingRow(v))
-	}
+	page.WriteString(pageIntro + settingTables(l.variables) + syntaxSection)
 
 	page.WriteString("\n## Rules\n\n")
 	for _, r := range l.rules() {
-		if !statedAbove.MatchString(r.message) {
+		if !statedElsewhere.MatchString(r.message) {
 			fmt.Fprintf(&page, "- %s.\n", markUp(r.variables[0].name+" "+r.message))
 		}
 	}
@@ -108,6 +107,18 @@ func configPage() string {
 	page.WriteString(devSection + defaultsList(l.variables, Dev))
 	page.WriteString(directSection + defaultsList(l.variables, Direct))
 	return strings.ReplaceAll(page.String(), "~", "`")
+}
+
+// settingTables returns one table for each section tag, with the variables from that tag to the next.
+func settingTables(variables []*variable) string {
+	var tables strings.Builder
+	for _, v := range variables {
+		if section := v.tag.Get("section"); section != "" {
+			fmt.Fprintf(&tables, "\n## %s\n\n| Name | Type | Default | Description |\n|---|---|---|---|\n", section)
+		}
+		tables.WriteString(settingRow(v))
+	}
+	return tables.String()
 }
 
 func settingRow(v *variable) string {
@@ -150,7 +161,7 @@ func defaultsList(variables []*variable, use Use) string {
 // markUp formats setting names as code and documentation paths as links.
 func markUp(text string) string {
 	text = regexp.MustCompile(Prefix+`\w+`).ReplaceAllString(text, "`$0`")
-	return regexp.MustCompile(`docs/(\w+\.md)`).ReplaceAllString(text, "[$1]($1)")
+	return regexp.MustCompile(`docs/([\w/]+\.md(?:#[\w-]+)?)`).ReplaceAllString(text, "[$1]($1)")
 }
 
 var update = flag.Bool("update", false, "regenerate docs/config.md")

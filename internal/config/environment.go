@@ -15,10 +15,14 @@ package config
 //	verbatim          surrounding quotes and white space are part of the value
 //	safety            warn if only the unprefixed name is set: "always", or in a "sidecar"
 //	type, docdefault  the type and the default as shown in the documentation
+//	section           the heading under which this and the following variables are documented
 type environment struct {
-	Store variable `envconfig:"LOCKSIDECAR_STORE" oneof:"redis etcd kubernetes postgres" docdefault:"the store whose address is set" desc:"Where locks are kept: redis, etcd, kubernetes (Lease objects) or postgres. kubernetes is used only if it is named here."`
+	Store        variable `envconfig:"LOCKSIDECAR_STORE" section:"All stores" oneof:"redis etcd kubernetes postgres" docdefault:"the store whose address is set" desc:"Where locks are kept: redis, etcd, kubernetes (Lease objects) or postgres. kubernetes is used only if it is named here."`
+	StoreTimeout variable `envconfig:"LOCKSIDECAR_STORE_TIMEOUT" type:"duration" min:"10ms" max:"8760h" docdefault:"a quarter of the lock's TTL, between 300ms and 3s" desc:"Timeout of one request to the store. If set, it applies to every request. Keep it below a third of your shortest TTL, so that a renewal can be retried before the lock expires."`
+	KeyPrefix    variable `envconfig:"LOCKSIDECAR_KEY_PREFIX" default:"lock:" verbatim:"true" safety:"always" desc:"Prefix of every key in the store."`
+	Holder       variable `envconfig:"LOCKSIDECAR_HOLDER" docdefault:"$POD_NAMESPACE/$POD_NAME, or the host name" desc:"Name of this sidecar, shown as the holder of its locks."`
 
-	RedisMode            variable `envconfig:"LOCKSIDECAR_REDIS_MODE" default:"single" oneof:"single sentinel cluster redlock memory" safety:"always" desc:"Redis topology: single (one server), sentinel (a master monitored by Redis Sentinel), cluster (Redis Cluster), redlock (a majority of independent servers) or memory (no Redis; locks are not shared with other processes)."`
+	RedisMode            variable `envconfig:"LOCKSIDECAR_REDIS_MODE" section:"Redis" default:"single" oneof:"single sentinel cluster redlock memory" safety:"always" desc:"Redis topology: single (one server), sentinel (a master monitored by Redis Sentinel), cluster (Redis Cluster), redlock (a majority of independent servers) or memory (no Redis; locks are not shared with other processes)."`
 	RedisAddrs           variable `envconfig:"LOCKSIDECAR_REDIS_ADDRS" type:"list of addresses" docdefault:"required for Redis" safety:"always" desc:"Redis addresses, as host:port, redis://host, rediss://host (TLS) or unix:///path. valkey:// and valkeys:// mean the same as redis:// and rediss://. docs/deploy/stores/redis.md says which servers to list."`
 	RedisUsername        variable `envconfig:"LOCKSIDECAR_REDIS_USERNAME" desc:"ACL username for authentication with Redis."`
 	RedisUsernameFile    variable `envconfig:"LOCKSIDECAR_REDIS_USERNAME_FILE" type:"path" desc:"File containing the Redis username."`
@@ -32,17 +36,17 @@ type environment struct {
 	RedisTLSServerName   variable `envconfig:"LOCKSIDECAR_REDIS_TLS_SERVER_NAME" docdefault:"the host in the address" desc:"Name to verify in the server's certificate; see docs/deploy/stores/redis.md."`
 	RedisTLSVerifyCAOnly variable `envconfig:"LOCKSIDECAR_REDIS_TLS_VERIFY_CA_ONLY" type:"boolean" default:"false" desc:"Accept any server certificate that a CA in LOCKSIDECAR_REDIS_TLS_CA_FILE has signed, whatever host it names. Use it only with a CA that is dedicated to Redis."`
 
-	RedisMinReplicas  variable `envconfig:"LOCKSIDECAR_REDIS_MIN_REPLICAS" type:"number" default:"0" min:"0" max:"16" safety:"always" desc:"Number of replicas that must acknowledge each acquisition, renewal and minimum hold. With fewer acknowledgements, the request fails; see docs/deploy/stores/redis.md."`
-	RedisRestartGuard variable `envconfig:"LOCKSIDECAR_REDIS_RESTART_GUARD" type:"duration" default:"0s" min:"0s" max:"8760h" docdefault:"60s in redlock mode, otherwise 0s (disabled)" safety:"always" desc:"How long a Redis server refuses new locks after it may have lost data. All sidecars must use the same value; see docs/deploy/stores/redis.md."`
+	RedisMinReplicas  variable `envconfig:"LOCKSIDECAR_REDIS_MIN_REPLICAS" type:"number" default:"0" min:"0" max:"16" safety:"always" desc:"Number of replicas that must acknowledge each acquisition, renewal, done record and minimum hold. With fewer acknowledgements, the request fails; see docs/deploy/stores/redis.md#replica-acknowledgement."`
+	RedisRestartGuard variable `envconfig:"LOCKSIDECAR_REDIS_RESTART_GUARD" type:"duration" default:"0s" min:"0s" max:"8760h" docdefault:"60s in redlock mode, otherwise 0s (disabled)" safety:"always" desc:"How long a Redis server refuses new locks after it may have lost data. All sidecars must use the same value; see docs/deploy/stores/redis.md#restart-guard."`
 	RedisNodeTimeout  variable `envconfig:"LOCKSIDECAR_REDIS_NODE_TIMEOUT" type:"duration" mode:"redlock" min:"5ms" max:"8760h" docdefault:"derived from the store timeout" desc:"How long to wait for one server's response to an acquire request before retrying that server. If only LOCKSIDECAR_STORE_TIMEOUT is set, this is half of it."`
 
-	SentinelMaster       variable `envconfig:"LOCKSIDECAR_SENTINEL_MASTER" mode:"sentinel" docdefault:"required in sentinel mode" safety:"always" desc:"Name of the master in the Sentinel configuration."`
+	SentinelMaster       variable `envconfig:"LOCKSIDECAR_SENTINEL_MASTER" section:"Redis Sentinel" mode:"sentinel" docdefault:"required in sentinel mode" safety:"always" desc:"Name of the master in the Sentinel configuration."`
 	SentinelUsername     variable `envconfig:"LOCKSIDECAR_SENTINEL_USERNAME" mode:"sentinel" desc:"ACL username for authentication with the Sentinels. The Redis credentials apply only to the master."`
 	SentinelUsernameFile variable `envconfig:"LOCKSIDECAR_SENTINEL_USERNAME_FILE" type:"path" mode:"sentinel" desc:"File containing the Sentinel username."`
 	SentinelPassword     variable `envconfig:"LOCKSIDECAR_SENTINEL_PASSWORD" type:"secret" verbatim:"true" mode:"sentinel" desc:"Sentinel password."`
 	SentinelPasswordFile variable `envconfig:"LOCKSIDECAR_SENTINEL_PASSWORD_FILE" type:"path" mode:"sentinel" desc:"File containing the Sentinel password."`
 
-	EtcdAddrs        variable `envconfig:"LOCKSIDECAR_ETCD_ADDRS" type:"list of addresses" docdefault:"required for etcd" safety:"always" desc:"etcd endpoints, as host:port."`
+	EtcdAddrs        variable `envconfig:"LOCKSIDECAR_ETCD_ADDRS" section:"etcd" type:"list of addresses" docdefault:"required for etcd" safety:"always" desc:"etcd endpoints, as host:port."`
 	EtcdUsername     variable `envconfig:"LOCKSIDECAR_ETCD_USERNAME" desc:"Username for authentication with etcd."`
 	EtcdUsernameFile variable `envconfig:"LOCKSIDECAR_ETCD_USERNAME_FILE" type:"path" desc:"File containing the etcd username."`
 	EtcdPassword     variable `envconfig:"LOCKSIDECAR_ETCD_PASSWORD" type:"secret" verbatim:"true" desc:"etcd password."`
@@ -52,40 +56,36 @@ type environment struct {
 	EtcdTLSCertFile  variable `envconfig:"LOCKSIDECAR_ETCD_TLS_CERT_FILE" type:"path" desc:"PEM file with the client certificate for mutual TLS."`
 	EtcdTLSKeyFile   variable `envconfig:"LOCKSIDECAR_ETCD_TLS_KEY_FILE" type:"path" desc:"PEM file with the client's private key."`
 
-	KubernetesNamespace      variable `envconfig:"LOCKSIDECAR_KUBERNETES_NAMESPACE" docdefault:"the pod's namespace" desc:"Namespace of the Leases."`
+	KubernetesNamespace      variable `envconfig:"LOCKSIDECAR_KUBERNETES_NAMESPACE" section:"Kubernetes" docdefault:"the pod's namespace" desc:"Namespace of the Leases."`
 	KubernetesServer         variable `envconfig:"LOCKSIDECAR_KUBERNETES_SERVER" type:"URL" docdefault:"from $KUBERNETES_SERVICE_HOST and $KUBERNETES_SERVICE_PORT" desc:"URL of the API server, as https://host:port."`
 	KubernetesCredentialsDir variable `envconfig:"LOCKSIDECAR_KUBERNETES_CREDENTIALS_DIR" type:"path" default:"/var/run/secrets/kubernetes.io/serviceaccount" desc:"Directory with the service account's files token, ca.crt and namespace. A rotated token applies to the next request, and a rotated CA to the next connection."`
 
-	PostgresURL          variable `envconfig:"LOCKSIDECAR_POSTGRES_URL" type:"secret" docdefault:"required for PostgreSQL, unless its file is set" desc:"PostgreSQL connection URL, as postgres://user:password@host:5432/database?sslmode=verify-full; see docs/deploy/stores/postgres.md."`
+	PostgresURL          variable `envconfig:"LOCKSIDECAR_POSTGRES_URL" section:"PostgreSQL" type:"secret" docdefault:"required for PostgreSQL, unless its file is set" desc:"PostgreSQL connection URL, as postgres://user:password@host:5432/database?sslmode=verify-full; see docs/deploy/stores/postgres.md."`
 	PostgresURLFile      variable `envconfig:"LOCKSIDECAR_POSTGRES_URL_FILE" type:"path" desc:"File containing the PostgreSQL URL."`
 	PostgresPasswordFile variable `envconfig:"LOCKSIDECAR_POSTGRES_PASSWORD_FILE" type:"path" desc:"File containing the PostgreSQL password, which replaces one in the URLs."`
 	PostgresSchema       variable `envconfig:"LOCKSIDECAR_POSTGRES_SCHEMA" default:"locksidecar" desc:"Schema of the lock tables."`
 	PostgresCreateSchema variable `envconfig:"LOCKSIDECAR_POSTGRES_CREATE_SCHEMA" type:"boolean" default:"true" desc:"Create the schema at startup if it is missing. With false, an administrator or a migration must run the SQL of locksidecar schema."`
 	PostgresListenURL    variable `envconfig:"LOCKSIDECAR_POSTGRES_LISTEN_URL" type:"secret" docdefault:"the PostgreSQL URL" desc:"URL of a direct connection to the same database, for notifications. Set it behind a pooler in transaction mode."`
 
-	StoreTimeout variable `envconfig:"LOCKSIDECAR_STORE_TIMEOUT" type:"duration" min:"10ms" max:"8760h" docdefault:"a quarter of the lock's TTL, between 300ms and 3s" desc:"Timeout of one request to the store. If set, it applies to every request. Keep it below a third of your shortest TTL, so that a renewal can be retried before the lock expires."`
-	KeyPrefix    variable `envconfig:"LOCKSIDECAR_KEY_PREFIX" default:"lock:" verbatim:"true" safety:"always" desc:"Prefix of every key in the store."`
-	Holder       variable `envconfig:"LOCKSIDECAR_HOLDER" docdefault:"$POD_NAMESPACE/$POD_NAME, or the host name" desc:"Name of this sidecar, shown as the holder of its locks."`
-
-	DefaultTTL     variable `envconfig:"LOCKSIDECAR_DEFAULT_TTL" type:"duration" default:"30s" min:"1s" max:"8760h" safety:"always" desc:"TTL of a lock acquired without the ttl parameter."`
+	DefaultTTL     variable `envconfig:"LOCKSIDECAR_DEFAULT_TTL" section:"Locks and limits" type:"duration" default:"30s" min:"1s" max:"8760h" safety:"always" desc:"TTL of a lock acquired without the ttl parameter."`
 	MaxTTL         variable `envconfig:"LOCKSIDECAR_MAX_TTL" type:"duration" default:"24h" min:"1s" max:"8760h" docdefault:"24h, or LOCKSIDECAR_REDIS_RESTART_GUARD if that is enabled and shorter" safety:"always" desc:"Maximum TTL that a client may request."`
 	DefaultMaxHold variable `envconfig:"LOCKSIDECAR_DEFAULT_MAX_HOLD" type:"duration" min:"0s" max:"8760h" safety:"always" desc:"Maximum hold time of a lock acquired without the max_hold parameter. 0s means no limit."`
 	MaxWait        variable `envconfig:"LOCKSIDECAR_MAX_WAIT" type:"duration" default:"1h" min:"0s" max:"8760h" desc:"Longest duration that the wait parameter accepts. It does not limit wait=forever, except that 0s disables all waiting."`
 	MaxHeld        variable `envconfig:"LOCKSIDECAR_MAX_HELD" type:"number" default:"10000" docdefault:"320 per MiB of the memory limit, at most 10000" min:"1" max:"1000000" desc:"Maximum number of locks that this sidecar holds at once."`
 	MaxWaiters     variable `envconfig:"LOCKSIDECAR_MAX_WAITERS" type:"number" default:"2000" docdefault:"32 per MiB of the memory limit, at most 2000" min:"1" max:"100000" desc:"Maximum number of waiting requests in this sidecar, or for each Redis Cluster master."`
 	MaxStreams     variable `envconfig:"LOCKSIDECAR_MAX_STREAMS" type:"number" default:"8192" docdefault:"32 per MiB of the memory limit, at most 8192" min:"1" max:"1000000" desc:"Maximum number of event streams, including requests with bind=connection that are still waiting."`
-	MaxConnections variable `envconfig:"LOCKSIDECAR_MAX_CONNECTIONS" type:"number" default:"8192" docdefault:"40 per MiB of the memory limit, at most 8192" min:"1" max:"1000000" desc:"Maximum number of connections to the lock API. docs/operate/operations.md describes what happens above it."`
+	MaxConnections variable `envconfig:"LOCKSIDECAR_MAX_CONNECTIONS" type:"number" default:"8192" docdefault:"40 per MiB of the memory limit, at most 8192" min:"1" max:"1000000" desc:"Maximum number of connections to the lock API. docs/limits.md#connections describes what happens above it."`
 	MetricKeys     variable `envconfig:"LOCKSIDECAR_METRIC_KEYS" type:"list of keys" desc:"Keys for which the locksidecar_lock_held metric is exported, such as those of leader elections. Waiting for them raises no alert. A key that contains a comma cannot be listed."`
 
-	Listen        variable `envconfig:"LOCKSIDECAR_LISTEN" type:"list of addresses" default:"127.0.0.1:5625,[::1]:5625" desc:"Addresses of the lock API, as host:port or unix:///path."`
-	AdminListen   variable `envconfig:"LOCKSIDECAR_ADMIN_LISTEN" type:"address" default:":5626" dev:"127.0.0.1:5626" desc:"Address for metrics and health probes, as host:port, or off. It has no authentication."`
-	AllowedHosts  variable `envconfig:"LOCKSIDECAR_ALLOWED_HOSTS" type:"list of hosts" desc:"Hosts, without a port, that the lock API accepts in the Host header in addition to localhost, 127.0.0.1 and [::1]."`
-	APITokenFile  variable `envconfig:"LOCKSIDECAR_API_TOKEN_FILE" type:"path" safety:"sidecar" desc:"File containing the API token. If set, clients must authenticate with the header Authorization: Bearer TOKEN."`
-	StateDir      variable `envconfig:"LOCKSIDECAR_STATE_DIR" type:"path" safety:"sidecar" desc:"Directory where the sidecar records its locks, to recover them after a crash; see docs/operate/operations.md. The records contain secret tokens."`
-	ShutdownMode  variable `envconfig:"LOCKSIDECAR_SHUTDOWN_MODE" default:"drop" oneof:"drop guarded release" safety:"sidecar" desc:"What happens to held locks at shutdown: drop, guarded or release; see docs/operate/operations.md."`
-	ShutdownGrace variable `envconfig:"LOCKSIDECAR_SHUTDOWN_GRACE" type:"duration" default:"1500ms" min:"0s" max:"8760h" safety:"sidecar" desc:"Grace period: how long a shutdown waits for clients to release their locks or disconnect."`
+	Listen       variable `envconfig:"LOCKSIDECAR_LISTEN" section:"Listeners" type:"list of addresses" default:"127.0.0.1:5625,[::1]:5625" desc:"Addresses of the lock API, as host:port or unix:///path."`
+	AdminListen  variable `envconfig:"LOCKSIDECAR_ADMIN_LISTEN" type:"address" default:":5626" dev:"127.0.0.1:5626" desc:"Address for metrics and health probes, as host:port, or off. It has no authentication."`
+	AllowedHosts variable `envconfig:"LOCKSIDECAR_ALLOWED_HOSTS" type:"list of hosts" desc:"Hosts, without a port, that the lock API accepts in the Host header in addition to localhost, 127.0.0.1 and [::1]."`
+	APITokenFile variable `envconfig:"LOCKSIDECAR_API_TOKEN_FILE" type:"path" safety:"sidecar" desc:"File containing the API token. If set, clients must authenticate with the header Authorization: Bearer TOKEN."`
 
-	Strict    variable `envconfig:"LOCKSIDECAR_STRICT" type:"boolean" default:"false" safety:"always" desc:"At startup, wait for the store and exit with code 1 if it fails a safety check; see docs/deploy/stores/redis.md and docs/deploy/stores/postgres.md. After startup, failed checks are only warnings."`
-	LogLevel  variable `envconfig:"LOCKSIDECAR_LOG_LEVEL" type:"enum" default:"info" direct:"error" desc:"Minimum log level: debug, info, warn or error."`
-	LogFormat variable `envconfig:"LOCKSIDECAR_LOG_FORMAT" default:"json" dev:"text" direct:"text" oneof:"json text" desc:"Log format: json or text."`
+	StateDir      variable `envconfig:"LOCKSIDECAR_STATE_DIR" section:"Startup, shutdown and logging" type:"path" safety:"sidecar" desc:"Directory where the sidecar records its locks, to recover them after a crash; see docs/operate/operations.md#crash-recovery. The records contain secret tokens."`
+	ShutdownMode  variable `envconfig:"LOCKSIDECAR_SHUTDOWN_MODE" default:"drop" oneof:"drop guarded release" safety:"sidecar" desc:"What happens to held locks at shutdown: drop, guarded or release; see docs/operate/operations.md#shutdown."`
+	ShutdownGrace variable `envconfig:"LOCKSIDECAR_SHUTDOWN_GRACE" type:"duration" default:"1500ms" min:"0s" max:"8760h" safety:"sidecar" desc:"Grace period: how long a shutdown waits for clients to release their locks or disconnect."`
+	Strict        variable `envconfig:"LOCKSIDECAR_STRICT" type:"boolean" default:"false" safety:"always" desc:"At startup, wait for the store and exit with code 1 if it fails a safety check; see docs/deploy/stores/redis.md and docs/deploy/stores/postgres.md. After startup, failed checks are only warnings."`
+	LogLevel      variable `envconfig:"LOCKSIDECAR_LOG_LEVEL" type:"enum" default:"info" direct:"error" desc:"Minimum log level: debug, info, warn or error."`
+	LogFormat     variable `envconfig:"LOCKSIDECAR_LOG_FORMAT" default:"json" dev:"text" direct:"text" oneof:"json text" desc:"Log format: json or text."`
 }

@@ -200,7 +200,7 @@ var problemTypes = []problemType{
 		status:  http.StatusServiceUnavailable,
 		title:   "the store did not confirm the lock in time",
 		detail:  "the lock was not granted, and the sidecar is undoing the attempt; retry the request",
-		docs:    "The key may appear held until the attempt is undone. Check the store's [latency](operate/operations.md#high-latency-networks).",
+		docs:    "The key may appear held until the attempt is undone. Check the store's [latency](limits.md#high-latency-networks).",
 		matches: is(locker.ErrAcquireUnresolved),
 	},
 	{
