@@ -10,8 +10,8 @@ import (
 func TestKubernetesExamplesSetTheSameRestartGuard(t *testing.T) {
 	guard := regexp.MustCompile(`(?:redis\.restartGuard=|RESTART_GUARD=|RESTART_GUARD, value: )(\w+)`)
 	for _, file := range []string{
-		"../docs/kubernetes.md", "../docs/deploy/kustomize.md",
-		"kubernetes/without-chart.yaml", "kubernetes/kustomize/kustomization.yaml",
+		"../docs/deploy/kubernetes.md", "../docs/deploy/kustomize.md",
+		"kubernetes/kustomize/kustomization.yaml",
 	} {
 		text, err := os.ReadFile(file)
 		if err != nil {

@@ -3,16 +3,15 @@ package charttest
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 )
 
-// Every example must be admitted without warnings. without-chart.yaml defines
-// its own sidecar, which must match the library chart's.
+// Every example must be admitted without warnings, and have a TTL that suits Leases.
 func TestExampleManifests(t *testing.T) {
 	c := installed(t, minimal())
 	paths, err := filepath.Glob("../../examples/kubernetes/*.yaml")
@@ -51,20 +50,55 @@ func TestExampleManifests(t *testing.T) {
 				}
 
 			case "without-chart.yaml":
-				v := minimal().with("redis.addresses", []any{"redis:6379"}).with("redis.restartGuard", "30s").with("bin", true)
-				lib := libraryPod(t, v).Spec
-				lib.Containers[0] = corev1.Container{Env: lib.Containers[0].Env, VolumeMounts: lib.Containers[0].VolumeMounts}
-				written := corev1.PodSpec{InitContainers: app.Spec.InitContainers, Volumes: app.Spec.Volumes,
-					Containers: []corev1.Container{{Env: app.Spec.Containers[0].Env, VolumeMounts: app.Spec.Containers[0].VolumeMounts}}}
-				if diff := cmp.Diff(lib, written, cmpopts.EquateEmpty()); diff != "" {
-					t.Errorf("(-library +manifest):\n%s", diff)
-				}
+				mustMatchLibrarySidecar(t, app.Spec.InitContainers[0])
+				mustHaveLeaseTTL(t, app.Spec.InitContainers[0])
+
+			case "cronjob-without-chart.yaml":
+				mustHaveLeaseTTL(t, app.Spec.Containers[0])
 
 			default:
 				if len(result.pod.Spec.InitContainers) == 0 {
-					t.Error("got no init containers, want the sidecar")
+					t.Fatal("got no init containers, want the sidecar")
 				}
+				mustHaveLeaseTTL(t, result.pod.Spec.InitContainers[0])
 			}
 		})
 	}
+}
+
+// mustMatchLibrarySidecar compares what decides when a sidecar starts and how it stops.
+func mustMatchLibrarySidecar(t *testing.T, sidecar corev1.Container) {
+	t.Helper()
+	lifecycle := func(c corev1.Container) []any {
+		return []any{c.Name, c.RestartPolicy, c.StartupProbe, c.Resources, exampleSetting(c, "SHUTDOWN_MODE")}
+	}
+	library := libraryPod(t, minimal()).Spec.InitContainers[0]
+	if diff := cmp.Diff(lifecycle(library), lifecycle(sidecar)); diff != "" {
+		t.Errorf("(-library +manifest):\n%s", diff)
+	}
+}
+
+// mustHaveLeaseTTL checks that a container follows the advice of the Kubernetes store's page.
+func mustHaveLeaseTTL(t *testing.T, c corev1.Container) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/deploy/stores/kubernetes.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	advice := regexp.MustCompile(`LOCKSIDECAR_DEFAULT_TTL=(\w+)`).FindSubmatch(page)
+	if advice == nil {
+		t.Fatal("the store's page advises no TTL")
+	}
+	if got, want := exampleSetting(c, "DEFAULT_TTL"), string(advice[1]); got != want {
+		t.Errorf("TTL = %q, want %q, so that a pause of the control plane loses no lock", got, want)
+	}
+}
+
+func exampleSetting(c corev1.Container, name string) string {
+	for _, env := range c.Env {
+		if env.Name == "LOCKSIDECAR_"+name {
+			return env.Value
+		}
+	}
+	return ""
 }

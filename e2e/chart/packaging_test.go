@@ -29,7 +29,6 @@ func TestVersionsAgree(t *testing.T) {
 		"charts/locksidecar-lib/Chart.yaml":      `(?m)^(?:version|appVersion): (\S+)`,
 		"charts/locksidecar-lib/README.md":       `version: (\S+)`,
 		"docs/openapi.yaml":                      `(?m)^  version: (\S+)`,
-		"examples/kubernetes/without-chart.yaml": image,
 		"kustomize/locksidecar/add-sidecar.yaml": image,
 	} {
 		text, err := os.ReadFile("../../" + path)

@@ -1,6 +1,7 @@
-# A CronJob that runs once a day, even if several clusters start it. The other
-# starts log who ran it and exit with code 0. If the run fails or its pod dies, a
-# waiting start or the Job's retry runs. --max-hold stops a run that hangs.
+# A CronJob that runs once a day, even if it is started twice, or by several clusters
+# that share a store. The other starts log who ran it and exit with code 0. If the run
+# fails or its pod dies, a waiting start or the Job's retry runs. --max-hold stops a
+# run that hangs.
 #
 # --cron repeats the schedule. If a pod can start after the next tick, or a manually
 # created Job must always run, replace it with: --id, $(JOB_NAME)
@@ -19,7 +20,9 @@ spec:
       template:
         metadata:
           labels: {app: nightly-report, locksidecar.io/inject: "true"}
-          annotations: {locksidecar.io/bin: "true"} # mounts the locksidecar binary
+          annotations:
+            locksidecar.io/bin: "true" # mounts the locksidecar binary
+            locksidecar.io/ttl: 2m # outlasts a pause of the control plane; remove it unless the store is Leases
         spec:
           restartPolicy: Never
           securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}

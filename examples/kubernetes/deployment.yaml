@@ -1,6 +1,5 @@
 # Leader election: one replica leads while the other waits. If the leader loses
 # its lock, exec stops the command. The container then restarts and waits again.
-# With Leases as the store, add --ttl 2m; see docs/deploy/stores/kubernetes.md#outages-and-ttl.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -12,7 +11,9 @@ spec:
   template:
     metadata:
       labels: {app: leader, locksidecar.io/inject: "true"}
-      annotations: {locksidecar.io/bin: "true"} # mounts the locksidecar binary
+      annotations:
+        locksidecar.io/bin: "true" # mounts the locksidecar binary
+        locksidecar.io/ttl: 2m # outlasts a pause of the control plane; remove it unless the store is Leases
     spec:
       securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:

@@ -1,41 +1,54 @@
-# deployment.yaml with the sidecar added manually, for clusters without the chart.
-# Replace both locksidecar images with the one you built; see docs/deploy/install.md.
+# Leader election with a sidecar that keeps its locks in this namespace's Leases.
+# It needs Kubernetes 1.29 or later, and no permission outside the namespace.
+#
+# Replace my-app everywhere with your application's name, so that it has its own
+# account and locks. Replace locksidecar:dev with your build; see docs/deploy/install.md.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: my-app
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: my-app-locks
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, list, watch, create, update, patch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: my-app-locks
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: my-app-locks}
+subjects:
+  - {kind: ServiceAccount, name: my-app}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: leader-without-chart
+  name: my-app
 spec:
   replicas: 2
   selector:
-    matchLabels: {app: leader-without-chart}
+    matchLabels: {app: my-app}
   template:
     metadata:
-      labels: {app: leader-without-chart}
+      labels: {app: my-app}
     spec:
-      automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 30
+      serviceAccountName: my-app
+      automountServiceAccountToken: false # only the sidecar gets a token
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
       initContainers:
         - name: locksidecar
-          image: ghcr.io/locksidecar/locksidecar:0.5.0
-          imagePullPolicy: IfNotPresent
+          image: locksidecar:dev
           restartPolicy: Always # a native sidecar: it starts first and stops last
           env:
-            - name: POD_NAMESPACE
-              valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}
-            - name: POD_NAME
-              valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
-            - {name: LOCKSIDECAR_KEY_PREFIX, value: "lock:"}
-            - {name: LOCKSIDECAR_REDIS_MODE, value: single}
-            - {name: LOCKSIDECAR_REDIS_ADDRS, value: "redis:6379"}
-            - {name: LOCKSIDECAR_REDIS_RESTART_GUARD, value: 30s} # the same value in all sidecars that share locks
-            - {name: LOCKSIDECAR_DEFAULT_TTL, value: 30s}
-            - {name: LOCKSIDECAR_SHUTDOWN_MODE, value: guarded}
-            - {name: LOCKSIDECAR_SHUTDOWN_GRACE, value: 1500ms}
-            - {name: LOCKSIDECAR_ADMIN_LISTEN, value: ":5626"}
-            - {name: LOCKSIDECAR_LOG_LEVEL, value: info}
-            - {name: LOCKSIDECAR_LOG_FORMAT, value: json}
-          ports:
-            - {name: lock-admin, containerPort: 5626, protocol: TCP}
+            - {name: LOCKSIDECAR_STORE, value: kubernetes}
+            - {name: LOCKSIDECAR_KEY_PREFIX, value: "my-app:"} # pods with the same prefix share locks
+            - {name: LOCKSIDECAR_DEFAULT_TTL, value: 2m} # outlasts a pause of the control plane
+            - {name: LOCKSIDECAR_SHUTDOWN_MODE, value: guarded} # never releases the lock of a running command
           startupProbe:
             exec: {command: [/locksidecar, wait, --max=0s]}
             periodSeconds: 1
@@ -44,47 +57,40 @@ spec:
           resources:
             requests: {cpu: 10m, memory: 24Mi}
             limits: {memory: 128Mi}
-          securityContext: &restricted
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            privileged: false
-            capabilities: {drop: [ALL]}
-            seccompProfile: {type: RuntimeDefault}
-          terminationMessagePolicy: FallbackToLogsOnError
-        # Copies the binary to a volume that the application mounts.
+          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          volumeMounts:
+            - {name: locksidecar-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+        # Copies the binary for exec. With a client library or HTTP, remove this container and its volume.
         - name: locksidecar-bin
-          image: ghcr.io/locksidecar/locksidecar:0.5.0
-          imagePullPolicy: IfNotPresent
+          image: locksidecar:dev
           args: [install, /opt/locksidecar]
           resources:
             requests: {cpu: 10m, memory: 24Mi}
             limits: {memory: 128Mi}
-          securityContext: *restricted
-          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: locksidecar-bin, mountPath: /opt/locksidecar}
       containers:
         - name: app
           image: curlimages/curl:8.17.0 # replace with your image
-          imagePullPolicy: IfNotPresent
-          command: [/opt/locksidecar/locksidecar, exec, --ttl, 10s, --note, leader, leader/shop, --]
-          args:
+          command: [/opt/locksidecar/locksidecar, exec, --verbose, leader, --]
+          args: # replace with your command
             - sh
             - -c
             - |
-              trap 'echo "stopping"; exit' TERM
-              while :; do
-                echo "leading with fencing token $LOCK_FENCING_TOKEN"
-                sleep 5 & wait $!
-              done
-          env:
-            - {name: LOCKSIDECAR_URL, value: "http://127.0.0.1:5625"}
-          securityContext: *restricted
+              trap exit TERM
+              echo "leading with fencing token $LOCK_FENCING_TOKEN"
+              while :; do sleep 5 & wait $!; done
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: locksidecar-bin, mountPath: /opt/locksidecar, readOnly: true}
       volumes:
         - name: locksidecar-bin
           emptyDir: {}
+        - name: locksidecar-token
+          projected:
+            sources:
+              # Keep 3607. The API server extends only such a token, so that it stays valid while the pod terminates.
+              - serviceAccountToken: {path: token, expirationSeconds: 3607}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}

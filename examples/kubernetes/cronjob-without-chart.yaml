@@ -1,0 +1,58 @@
+# A CronJob with no sidecar: exec --direct keeps the lock in this namespace's Leases.
+# Runs never overlap, even if you start one manually, and each Job succeeds only once.
+#
+# Replace my-job everywhere with your job's name. Add the binary to your image:
+#
+#   COPY --from=locksidecar:dev /locksidecar /locksidecar
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: my-job
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: my-job-locks
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, list, watch, create, update, patch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: my-job-locks
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: my-job-locks}
+subjects:
+  - {kind: ServiceAccount, name: my-job}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: my-job
+spec:
+  schedule: "0 3 * * *"
+  timeZone: Etc/UTC
+  concurrencyPolicy: Allow # the lock prevents concurrent runs
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      template:
+        metadata:
+          labels: {app: my-job}
+        spec:
+          serviceAccountName: my-job
+          restartPolicy: Never
+          securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+          containers:
+            - name: app
+              image: locksidecar:dev # replace with your image
+              # --max-hold stops a run that hangs. Set it above your longest run.
+              command: [/locksidecar, exec, --direct, --id, $(JOB_NAME), --verbose, --max-hold, 1h, my-job, --]
+              args: [/locksidecar, version] # replace with your command
+              env:
+                - {name: LOCKSIDECAR_STORE, value: kubernetes}
+                - {name: LOCKSIDECAR_DEFAULT_TTL, value: 2m} # outlasts a pause of the control plane
+                - name: JOB_NAME # the same for all retries of one Job
+                  valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}
+              securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
