@@ -12,10 +12,9 @@ const backgroundNoticeDelay = time.Second
 
 // background is the state of the processes that outlive the command.
 type background struct {
-	noticeAt    clock.Instant
-	stopAt      clock.Instant // 0 until the wait begins
-	interrupted bool          // the run was asked to end, so the processes get no time to finish
-	stopped     bool
+	noticeAt clock.Instant
+	stopAt   clock.Instant // 0 until the wait begins
+	stopped  bool
 }
 
 // superviseBackground waits for the processes that an exited command has left, and then
@@ -26,7 +25,7 @@ func (s *supervisor) superviseBackground(now clock.Instant) {
 	case s.deadline.stopping:
 		return
 
-	case b.interrupted || s.status.Signaled():
+	case s.endSignal != 0 || s.status.Signaled():
 		s.logf("the command left processes behind: stopping them before releasing the lock")
 		s.stopBackground(now)
 		return

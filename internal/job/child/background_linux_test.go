@@ -72,7 +72,7 @@ func TestSIGTERMStopsBackgroundProcessWithoutWaiting(t *testing.T) {
 		pids := s.out.pids(2)
 
 		s.signal(syscall.SIGTERM)
-		s.want(Result{BackgroundStopped: true})
+		s.want(Result{Signal: syscall.SIGTERM, BackgroundStopped: true})
 		wantDead(t, pids...)
 	})
 }
@@ -84,8 +84,8 @@ func TestWaitForBackgroundProcessEndsEarly(t *testing.T) {
 		want    Result
 		message string
 	}{
-		"SIGTERM":   {func(s *holder) { s.signal(syscall.SIGTERM) }, Result{BackgroundStopped: true}, "left processes behind"},
-		"SIGHUP":    {func(s *holder) { s.signal(syscall.SIGHUP) }, Result{BackgroundStopped: true}, "left processes behind"},
+		"SIGTERM":   {func(s *holder) { s.signal(syscall.SIGTERM) }, Result{Signal: syscall.SIGTERM, BackgroundStopped: true}, "left processes behind"},
+		"SIGHUP":    {func(s *holder) { s.signal(syscall.SIGHUP) }, Result{Signal: syscall.SIGHUP, BackgroundStopped: true}, "left processes behind"},
 		"lock lost": {func(s *holder) { s.send(LeaseUpdate{Reason: "taken"}) }, Result{StopReason: "taken"}, "taken: sending SIGTERM to the command's background"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestAllowedDaemonOutlivesOnlyANormalExit(t *testing.T) {
 		want Result
 	}{
 		"exit":      {func(_ *holder, stdin *os.File) { stdin.Close() }, Result{BackgroundStopped: true}},
-		"SIGTERM":   {func(s *holder, _ *os.File) { s.signal(syscall.SIGTERM) }, Result{Code: 143, BackgroundStopped: true}},
+		"SIGTERM":   {func(s *holder, _ *os.File) { s.signal(syscall.SIGTERM) }, Result{Code: 143, Signal: syscall.SIGTERM, BackgroundStopped: true}},
 		"lock lost": {func(s *holder, _ *os.File) { s.send(LeaseUpdate{Reason: "taken"}) }, Result{Code: 143, StopReason: "taken"}},
 	} {
 		in := newPipe(t)

@@ -37,8 +37,7 @@ type Config struct {
 
 	// LockFDs are file descriptors that stay open until the command and its
 	// descendants have exited, even if this process is killed. Run closes this
-	// process's copies. A daemon can keep others, so the caller must shut the
-	// connections down. -1 is ignored.
+	// process's copies. The command does not inherit them. -1 is ignored.
 	LockFDs []int
 
 	// Signals are forwarded to the command. See CatchSignals.
@@ -76,6 +75,10 @@ type LeaseUpdate struct {
 type Result struct {
 	Code       int    // the exit code, or 128+n if signal n killed the command
 	StopReason string // why the command was stopped; empty if it exited by itself
+
+	// Signal is the first forwarded signal that asked for the end of the run, or 0. The
+	// command may have handled it, and exited with any code.
+	Signal syscall.Signal
 
 	// BackgroundStopped means that the command exited by itself, but some of its
 	// descendants had to be stopped.

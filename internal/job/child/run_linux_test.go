@@ -95,15 +95,13 @@ func TestInputArgumentsAndFilesPassThrough(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	descriptors := append(strings.Fields(string(baseline)), fmt.Sprint(minInheritedFD)) // the lock
-	slices.Sort(descriptors)
-	for line := range strings.Lines("from the caller\nname a b $c *\n" + strings.Join(descriptors, "\n")) {
+	for line := range strings.Lines("from the caller\nname a b $c *\n" + string(baseline)) {
 		if got := s.out.next(); got != strings.TrimSpace(line) {
 			t.Errorf("the command wrote %q, want %q", got, line)
 		}
 	}
 	if got := s.out.next(); got != "" {
-		t.Errorf("the command inherited file descriptor %s, want only the lock", got)
+		t.Errorf("the command inherited file descriptor %s, want none", got)
 	}
 }
 
@@ -215,27 +213,6 @@ func TestKillingSupervisorSparesInheritedChildren(t *testing.T) {
 	s.want(Result{Code: 137, StopReason: reasonSupervisorKilled})
 	if !alive(pids[0]) || alive(pids[1]) {
 		t.Errorf("alive: inherited child %v, descendant of the command %v; want true, false", alive(pids[0]), alive(pids[1]))
-	}
-}
-
-func TestSurvivorKeepsLockIfHolderAndSupervisorAreKilled(t *testing.T) {
-	t.Parallel()
-	s := sh(`setsid sh -c 'echo $$; exec sleep 1000' & wait`).start(t)
-	survivor := s.out.pids(1)[0]
-	supervisor := s.supervisor()
-
-	// Neither may react to the other's death.
-	s.signal(syscall.SIGSTOP)
-	verify.Eventually(t, "the holder is stopped", func() bool { return stopped(s.Process.Pid) })
-	kill(t, supervisor, syscall.SIGKILL)
-	verify.Eventually(t, "the supervisor is dead", func() bool { return !alive(supervisor) })
-	s.signal(syscall.SIGKILL)
-	s.reports.next()
-
-	lock, lockErr := s.lock.read.Stat()
-	inherited, err := os.Stat(fmt.Sprintf("/proc/%d/fd/%d", survivor, minInheritedFD))
-	if lockErr != nil || err != nil || !os.SameFile(lock, inherited) {
-		t.Errorf("the survivor does not have the lock open (%v, %v), want it to", lockErr, err)
 	}
 }
 
