@@ -42,6 +42,45 @@ func TestReferencesInSources(t *testing.T) {
 	}
 }
 
+// releasedTargets are named by the errors, help, alerts, charts, examples and client packages of
+// versions 0.1.0 to 0.4.0. Never remove one: if its text moves, leave a link in its place.
+// The compatibility suite checks the anchors of docs/problems.md.
+var releasedTargets = []string{
+	"docs/api.md#lost-locks",
+	"docs/api.md#timeouts",
+	"docs/commands.md",
+	"docs/compatibility.md",
+	"docs/config.md",
+	"docs/every.md",
+	"docs/exec.md",
+	"docs/guarantees.md",
+	"docs/install.md#client-libraries",
+	"docs/jobs.md",
+	"docs/kubernetes-store.md#outages-and-ttl",
+	"docs/kubernetes-store.md#permissions",
+	"docs/kubernetes.md#admission-checks",
+	"docs/kubernetes.md#change-the-store",
+	"docs/kubernetes.md#leases-as-the-store",
+	"docs/kubernetes.md#multiple-stores",
+	"docs/kubernetes.md#native-or-classic",
+	"docs/kustomize.md",
+	"docs/metrics.md",
+	"docs/openapi.yaml",
+	"docs/operations.md#shutdown",
+	"docs/postgres.md",
+	"docs/problems.md",
+	"docs/recipes.md#docker-compose",
+	"docs/recipes.md#systemd",
+	"docs/redis.md",
+	"examples/kubernetes/without-chart.yaml",
+}
+
+func TestReferencesInReleases(t *testing.T) {
+	for _, target := range releasedTargets {
+		checkTarget(t, "a released version", target)
+	}
+}
+
 // A page may abbreviate a path by omitting leading directories.
 func TestNamedFiles(t *testing.T) {
 	const (
