@@ -127,6 +127,17 @@ func TestSettingsHavePrefix(t *testing.T) {
 	}
 }
 
+func TestAlertsAreExplained(t *testing.T) {
+	defined := captures(`- alert: (\w+)`, readFile(t, "charts/locksidecar/files/rules.yaml"))
+	explained := captures("(?m)^\\| `(Locksidecar\\w+)`", readFile(t, "docs/operate/operations.md"))
+
+	slices.Sort(defined)
+	slices.Sort(explained)
+	if len(defined) == 0 || !slices.Equal(explained, defined) {
+		t.Errorf("alerts in docs/operate/operations.md = %q, want %q", explained, defined)
+	}
+}
+
 // checkTarget checks a path from the repository root, with an optional anchor.
 func checkTarget(t *testing.T, source, target string) {
 	t.Helper()

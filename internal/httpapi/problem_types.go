@@ -298,7 +298,7 @@ var problemTypes = []problemType{
 		code:   "invalid_ttl",
 		status: http.StatusBadRequest,
 		title:  "invalid ttl",
-		docs:   "Use a duration with a unit, such as `30s`, from 1 s to LOCKSIDECAR_MAX_TTL. With a [restart guard](deploy/stores/redis.md#restart-guard), no TTL may exceed the guard.",
+		docs:   "Use a duration with a unit, such as `30s`, from 1 s to LOCKSIDECAR_MAX_TTL. With a [restart guard](deploy/stores/redis.md#restart-guard), no TTL may exceed its period.",
 	},
 	{
 		code:   "invalid_wait",
@@ -446,13 +446,13 @@ var problemTypes = []problemType{
 		code:   "queued",
 		status: http.StatusConflict,
 		title:  "the lock is free, but other clients are queued for it",
-		docs:   "Only [older sidecars](operate/operations.md#upgrading) return this. Set `wait` to join the queue.",
+		docs:   "Only sidecars of version 0.1.0 return this. Set `wait` to join the queue.",
 	},
 	{
 		code:   "invalid_request",
 		status: http.StatusBadRequest,
 		title:  "ambiguous HTTP message framing",
-		docs:   "Only [older sidecars](operate/operations.md#upgrading) return this.",
+		docs:   "Only sidecars before version 0.3.0 return this.",
 	},
 
 	internalError,

@@ -116,7 +116,7 @@ func (m *Metrics) registerAcquireMetrics(factory promauto.Factory) {
 	m.wakeups = factory.NewCounter(prometheus.CounterOpts{
 		Name: "locksidecar_wakeups_total",
 		Help: "Notifications from the store that woke a waiter. If this stays at 0 while locks move " +
-			"between pods, the subscription is broken or the holder uses another lock library.",
+			"between sidecars, the subscription is broken or the holder uses another lock library.",
 	})
 	m.polls = factory.NewCounter(prometheus.CounterOpts{
 		Name: "locksidecar_polls_total",
