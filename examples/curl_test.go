@@ -21,9 +21,9 @@ var (
 
 // Readers paste these blocks, so each must be safe with two copies and after a crash.
 func TestCurlSnippets(t *testing.T) {
-	for _, page := range pages {
-		for i, block := range findAll(t, page, "(?s)\n```[a-z]*\n(.*?)```\n") {
-			code := block[1]
+	for _, page := range pages() {
+		for i, block := range readBlocks(t, page) {
+			code := block.code
 			if !curlOnLock.MatchString(code) {
 				continue
 			}

@@ -2,161 +2,136 @@ package examples
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
-	"regexp"
-	"strings"
-	"syscall"
+	"path"
+	"slices"
 	"testing"
 
-	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-var pages = []string{"README.md", "docs/guides/locking.md", "docs/guides/recipes.md", "docs/guides/http-clients.md", "docs/jobs.md"}
+// pages returns the pages that readers paste from. The guide to jobs has its own test.
+func pages() []string {
+	guides, _ := fs.Glob(os.DirFS(sidecartest.Root), "docs/guides/*.md") // the pattern is valid
+	guides = slices.DeleteFunc(guides, func(page string) bool { return page == "docs/guides/jobs.md" })
+	return append(guides, "README.md", "docs/jobs.md")
+}
 
-// TestDocumentedCode runs every code block that names its language. Only addresses
-// and the path of the binary are replaced, and Java and Go get imports. Blocks that run
-// indefinitely, or need root, Docker or a cluster, name no language.
-func TestDocumentedCode(t *testing.T) {
-	for _, page := range pages {
-		for i, block := range findAll(t, page, "(?s)\n```([a-z]+)\n(.*?)```\n") {
-			language := block[1]
-			if strings.Contains(block[2], rebootKey) {
-				continue // it keeps its lock; see TestRebootPermitOutlastsSidecar
-			}
-
-			t.Run(fmt.Sprintf("%s/%d-%s", filepath.Base(page), i+1, language), func(t *testing.T) {
+// TestGuides runs every code block of the README and the guides, and fails if it has no
+// way to run one. Only addresses and paths are replaced, and Java and Go get imports.
+func TestGuides(t *testing.T) {
+	for _, page := range pages() {
+		for name, blocks := range groupByScenario(page, readBlocks(t, page)) {
+			t.Run(path.Base(page)+"/"+name, func(t *testing.T) {
 				t.Parallel()
-				sidecar := sidecartest.Start(t)
-				code := pointAt(sidecar, localize(t, block[2]))
+				r := &reader{t: t, blocks: blocks}
+				findScenario(page, name).run(t, r)
 
-				switch language {
-				case "console":
-					runTranscript(t, sidecar, code)
-				case "crontab":
-					command := strings.SplitN(code, " ", 6)[5] // after the schedule
-					runProgram(t, sidecar, "sh", command)
-				default:
-					runProgram(t, sidecar, language, code)
-				}
-
-				if locks := sidecar.Must(200, "GET", "/locks", ""); strings.Contains(locks, `"state":"held"`) {
-					t.Errorf("locks afterwards = %s, want none held", locks)
+				for _, unused := range r.blocks {
+					t.Errorf("no test runs this block under %q:\n%s", unused.section, unused.code)
 				}
 			})
 		}
 	}
 }
 
-func TestReadmeConnectsToRedis(t *testing.T) {
-	t.Parallel()
-	command := localize(t, findAll(t, "README.md", `(?m)^LOCKSIDECAR_REDIS_ADDRS=.*`)[0][0])
-
-	serveCommand(t, command).Must(201, "POST", "/locks/report", "")
-	serveCommand(t, command).Must(409, "POST", "/locks/report", "")
+// scenario runs the code blocks of some sections of a page.
+type scenario struct {
+	page     string
+	sections []string
+	run      func(*testing.T, *reader)
 }
 
-// This runs the unit's command with the unit's environment, without systemd.
-func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
-	t.Parallel()
-	const unit = "examples/systemd/locksidecar.service"
-
-	words := []string{findAll(t, "docs/guides/recipes.md", `echo (\S+) \| sudo tee /etc/locksidecar.env`)[0][1]}
-	for _, setting := range findAll(t, unit, `(?m)^Environment=(.*)`) {
-		words = append(words, setting[1])
-	}
-	words = append(words, "LOCKSIDECAR_LOG_FORMAT=json", findAll(t, unit, `(?m)^ExecStart=(.*)`)[0][1])
-
-	command := localize(t, strings.Join(words, " "))
-	command = strings.NewReplacer("/run/locksidecar", t.TempDir(), ":5626", ":0").Replace(command)
-
-	first := serveCommand(t, command)
-	first.Must(201, "POST", "/locks/report", "ttl=10m")
-	first.Signal(syscall.SIGTERM)
-	first.WantExit(0)
-
-	serveCommand(t, command).Must(200, "GET", "/locks/report", "")
-}
-
-const rebootKey = " reboot "
-
-func TestRebootPermitOutlastsSidecar(t *testing.T) {
-	t.Parallel()
-	setting := findAll(t, "docs/guides/recipes.md", `LOCKSIDECAR_(SHUTDOWN_MODE=\w+)`)[0][1]
-	transcript := findAll(t, "docs/guides/recipes.md", `\$ .*`+rebootKey+`.*\n.*`)[0][0]
-	settings := []string{"REDIS_MODE=single", "REDIS_ADDRS=" + redistest.Start(t).Addr(), setting}
-
-	for range 2 {
-		machine := sidecartest.Start(t, settings...)
-		runTranscript(t, machine, transcript)
-		machine.Signal(syscall.SIGTERM)
-		machine.WantExit(0)
-	}
-	sidecartest.Start(t, settings...).Must(409, "POST", "/locks/reboot", "limit=2")
-}
-
-// variableNumber matches the numbers in a transcript that differ between runs.
-var variableNumber = regexp.MustCompile(`(fencing.token|acquired_at|_for_ms|boottime_ms|renewals)[": ]+[\d.:TZ-]+`)
-
-// runTranscript runs each line that starts with "$ ", and compares its standard
-// output with the lines that follow.
-func runTranscript(t *testing.T, sidecar *sidecartest.Process, transcript string) {
-	t.Helper()
-	normalize := func(output string) string {
-		return variableNumber.ReplaceAllString(strings.TrimSpace(output), "$1")
-	}
-
-	if !strings.HasPrefix(transcript, "$ ") {
-		t.Fatalf("transcript = %q, want it to start with a command", transcript)
-	}
-	for step := range strings.SplitSeq(transcript[len("$ "):], "\n$ ") {
-		command, want, _ := strings.Cut(step, "\n")
-		got := start(t, sidecar, "sh", "-c", command).WantExit(0).Stdout.String()
-		if normalize(got) != normalize(want) {
-			t.Errorf("%s\ngot:  %s\nwant: %s", command, got, want)
+// findScenario returns the scenario for a section. By default, its blocks are independent.
+func findScenario(page, section string) scenario {
+	for _, s := range scenarios {
+		if s.page == page && slices.Contains(s.sections, section) {
+			return s
 		}
 	}
+	return scenario{page, []string{section}, runIndependentBlocks}
 }
 
-// runProgram runs a program, which must print "working" and succeed.
-func runProgram(t *testing.T, sidecar *sidecartest.Process, language, code string) {
+// groupByScenario maps the first section of each scenario to the scenario's blocks.
+func groupByScenario(page string, blocks []block) map[string][]block {
+	groups := make(map[string][]block)
+	for _, b := range blocks {
+		name := findScenario(page, b.section).sections[0]
+		groups[name] = append(groups[name], b)
+	}
+	return groups
+}
+
+// runIndependentBlocks runs each block with a new sidecar. None may leave a lock held.
+func runIndependentBlocks(t *testing.T, r *reader) {
+	for len(r.blocks) > 0 {
+		sidecar := sidecartest.Start(t)
+		runBlock(newTerminal(t, sidecar), r)
+		awaitNoLocks(t, sidecar)
+	}
+}
+
+// runBlock runs the next block. A program must print the text block that follows it, or
+// "working" if there is none.
+func runBlock(term *terminal, r *reader) {
+	term.t.Helper()
+	language := r.nextLanguage()
+	code := r.next(language)
+	if language == "console" {
+		term.follow(code)
+		return
+	}
+
+	program := startProgram(term, language, code)
+	if r.nextLanguage() == "text" {
+		wantShown(term.t, program.WantExit(0).Stdout.String(), r.next("text"))
+	} else {
+		program.WantExit(0, "working")
+	}
+}
+
+// The Python client's own tests run its README.
+func TestFirstExampleOfClients(t *testing.T) {
+	for _, page := range []string{"client/README.md", "clients/java/README.md", "clients/node/README.md"} {
+		t.Run(page, func(t *testing.T) {
+			t.Parallel()
+			runIndependentBlocks(t, &reader{t: t, blocks: readBlocks(t, page)[:1]})
+		})
+	}
+}
+
+func startProgram(term *terminal, language, code string) *sidecartest.Process {
+	t := term.t
 	t.Helper()
-	var command []string
 	switch language {
 	case "sh":
-		command = []string{"sh", "-e", writeScript(t, "example.sh", code)}
+		term.save("example.sh", pointAt(term.sidecar, code))
+		return term.start("sh -e example.sh")
 	case "python":
-		path := "PYTHONPATH=" + filepath.Join(sidecartest.Root, "clients/python/src")
-		command = []string{"env", path, "python3", "-B", "-c", fmt.Sprintf(pythonProgram, code)}
+		term.save("example.py", code)
+		return term.start("PYTHONPATH=clients/python/src /usr/bin/python3 example.py") // with Debian's packages
 	case "js":
-		command = nodeCommand(t, fmt.Sprintf(nodeProgram, code))
+		return start(t, term.sidecar, nodeCommand(t, fmt.Sprintf(nodeProgram, code))...)
 	case "java":
-		command = javaCommand(t, writeScript(t, "Example.java", fmt.Sprintf(javaProgram, code)))
+		source := writeScript(t, "Example.java", fmt.Sprintf(javaProgram, code))
+		return start(t, term.sidecar, javaCommand(t, source)...)
 	case "go":
-		command = goCommand(t, fmt.Sprintf(goProgram, code))
-	default:
-		t.Fatalf("no interpreter for a %s block", language)
+		return start(t, term.sidecar, goCommand(t, fmt.Sprintf(goProgram, code))...)
 	}
-	start(t, sidecar, command...).WantExit(0, "working")
+
+	t.Fatalf("no test runs this block in the language %q:\n%s", language, code)
+	return nil
 }
 
 // These programs supply the application's code to a block.
 const (
-	pythonProgram = `import contextlib, sys
-order = customer = 42
-class database: transaction = contextlib.nullcontext
-def save(order, token): print("working", token)
-def export(customer): print("working")
-def do_one_step(): print("working"); sys.exit()
-%s`
-
 	nodeProgram = `const order = 42;
 const save = async (order, token) => console.log('working', token);
 %s`
 
 	javaProgram = `import io.github.locksidecar.*;
-import java.time.Duration;
+import java.time.*;
 public class Example {
 	static int order = 42;
 	static void save(int order, long token) { System.out.println("working " + token); }
@@ -170,58 +145,3 @@ func save(_ context.Context, _ int, token int64) error { println("working", toke
 func run(ctx context.Context) error { %s }
 func main() { if err := run(context.Background()); err != nil { panic(err) } }`
 )
-
-func pointAt(sidecar *sidecartest.Process, code string) string {
-	return strings.ReplaceAll(code, "localhost:5625", strings.TrimPrefix(sidecar.URL, "http://"))
-}
-
-// serveCommand starts a sidecar with a shell command, on free ports.
-func serveCommand(t *testing.T, command string) *sidecartest.Process {
-	t.Helper()
-	return sidecartest.Serve(t, writeScript(t, "serve", "#!/bin/sh\nexec env "+command))
-}
-
-// localize points code at the binary under test, and at a new Redis if it uses one.
-func localize(t *testing.T, code string) string {
-	t.Helper()
-	if strings.Contains(code, "localhost:6379") {
-		code = strings.ReplaceAll(code, "localhost:6379", redistest.Start(t).Addr())
-	}
-
-	binary := sidecartest.Binary(t)
-	return strings.NewReplacer("/usr/local/bin/locksidecar", binary, "bin/locksidecar", binary).Replace(code)
-}
-
-func writeScript(t *testing.T, name, code string) string {
-	t.Helper()
-
-	// A concurrent fork would inherit the open file, and executing it would fail with ETXTBSY.
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-
-	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(code), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-// findAll returns the matches of a pattern in a repository file. There must be at least one.
-func findAll(t *testing.T, path, pattern string) [][]string {
-	t.Helper()
-	matches := regexp.MustCompile(pattern).FindAllStringSubmatch(readFile(t, path), -1)
-	if len(matches) == 0 {
-		t.Fatalf("%s has no match for %q, want at least one", path, pattern)
-	}
-	return matches
-}
-
-// readFile reads a file of the repository.
-func readFile(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(sidecartest.Root, path))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}

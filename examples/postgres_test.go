@@ -13,7 +13,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-func TestGuardedTransactions(t *testing.T) {
+func TestCheckedTransactions(t *testing.T) {
 	for name, command := range map[string]func(*testing.T, *postgrestest.Server) []string{
 		"Python": func(_ *testing.T, server *postgrestest.Server) []string {
 			client := filepath.Join(sidecartest.Root, "clients/python/src")
@@ -42,7 +42,7 @@ func TestGuardedTransactions(t *testing.T) {
 type shop struct {
 	worker
 	server *postgrestest.Server
-	other  *sidecartest.Process // another pod's sidecar
+	other  *sidecartest.Process // another host's sidecar
 	db     *pgx.Conn
 }
 

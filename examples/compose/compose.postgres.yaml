@@ -1,5 +1,5 @@
 # compose.yaml with PostgreSQL as the store.
-# For the commands, see docs/guides/recipes.md#docker-compose.
+# For the commands, see docs/deploy/hosts.md#docker-compose.
 
 x-sidecar: &sidecar
   image: locksidecar:dev

@@ -1,5 +1,5 @@
 # Two workers, each with its own sidecar, take turns holding one lock.
-# For the commands, see docs/guides/recipes.md#docker-compose.
+# For the commands, see docs/deploy/hosts.md#docker-compose.
 
 x-sidecar: &sidecar
   image: locksidecar:dev

@@ -7,7 +7,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 
 /**
- * Sells one item. A guarded transaction keeps the stock correct even if the lock is lost.
+ * Sells one item. locksidecar.check keeps the stock correct even if the lock is lost.
  *
  * <p>It needs a sidecar that uses the database in JDBC_URL, and the table stock (id integer
  * PRIMARY KEY, quantity integer NOT NULL).
@@ -24,7 +24,7 @@ public final class Stock {
         var lock = new LockClient().acquire("stock/" + item, Duration.ofSeconds(30))) {
       sold = sellInTransaction(db, lock, item);
     } catch (LockException e) {
-      System.err.println(e.getMessage()); // a loss does not undo a guarded commit
+      System.err.println(e.getMessage()); // a loss does not undo a checked transaction
     } catch (SQLException e) {
       if (!LOCK_NOT_HELD.equals(e.getSQLState())) {
         throw e;
@@ -40,7 +40,7 @@ public final class Stock {
 
   /** Ends the transaction before the lock is released. */
   private static boolean sellInTransaction(Connection db, Lock lock, int item) throws SQLException {
-    db.setAutoCommit(false); // otherwise the guard would end with its own statement
+    db.setAutoCommit(false); // otherwise the protection would end with its own statement
     try (var check = db.prepareStatement("SELECT locksidecar.check(?, ?)")) {
       check.setString(1, lock.key());
       check.setLong(2, lock.fencingToken());

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sends the invoice for an order once, however many pods are asked to.
+"""Sends the invoice for an order once, however many hosts are asked to.
 
 Usage: once.py ORDER
 """

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sells one item. A guarded transaction keeps the stock correct even if the lock is lost.
+"""Sells one item. locksidecar.check keeps the stock correct even if the lock is lost.
 
 Usage: DATABASE_URL=postgres://shop@db.example/shop stock.py ITEM
 
@@ -35,7 +35,7 @@ def main(item: int) -> int:
             with locksidecar.Client().lock(f"stock/{item}", wait=30) as lock:
                 sold = sell(db, lock, item)
         except (locksidecar.LockHeld, locksidecar.LockLost, locksidecar.Unavailable) as error:
-            print(error, file=sys.stderr)  # a loss does not undo a guarded commit
+            print(error, file=sys.stderr)  # a loss does not undo a checked transaction
         except psycopg.Error as error:
             if error.sqlstate != LOCK_NOT_HELD:
                 raise

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Several asyncio tasks that take turns holding a lock, as tasks in different pods would.
+"""Several asyncio tasks that take turns holding a lock, as tasks on different hosts would.
 
 Usage: workers.py KEY WORKERS
 """

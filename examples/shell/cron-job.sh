@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs a daily job on only one of the machines that start it. The other starts
+# Runs a daily job on only one of the hosts that start it. The other starts
 # wait for it. They exit 0 if it succeeds, and one takes over if it fails.
 # --cron must match the crontab and its time zone. --max-hold stops a job that hangs.
 #

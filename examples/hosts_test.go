@@ -1,0 +1,49 @@
+package examples
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+)
+
+const hostsPage = "docs/deploy/hosts.md"
+
+// This runs the unit's command with the unit's environment, without systemd.
+func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
+	t.Parallel()
+	const unit = "examples/systemd/locksidecar.service"
+
+	words := []string{findAll(t, hostsPage, `echo (\S+) \| sudo tee /etc/locksidecar.env`)[0][1]}
+	for _, setting := range findAll(t, unit, `(?m)^Environment=(.*)`) {
+		words = append(words, setting[1])
+	}
+	words = append(words, "LOCKSIDECAR_LOG_FORMAT=json", findAll(t, unit, `(?m)^ExecStart=(.*)`)[0][1])
+
+	command := localize(t, strings.Join(words, " "))
+	command = strings.NewReplacer("/run/locksidecar", t.TempDir(), ":5626", ":0").Replace(command)
+
+	first := serveCommand(t, command)
+	first.Must(201, "POST", "/locks/report", "ttl=10m")
+	first.Signal(syscall.SIGTERM)
+	first.WantExit(0)
+
+	serveCommand(t, command).Must(200, "GET", "/locks/report", "")
+}
+
+func TestRebootPermitOutlastsSidecar(t *testing.T) {
+	t.Parallel()
+	setting := findAll(t, hostsPage, `LOCKSIDECAR_(SHUTDOWN_MODE=\w+)`)[0][1]
+	transcript := findAll(t, hostsPage, `\$ .* reboot .*\n.*`)[0][0]
+	settings := []string{"REDIS_MODE=single", "REDIS_ADDRS=" + redistest.Start(t).Addr(), setting}
+
+	for range 2 {
+		host := sidecartest.Start(t, settings...)
+		newTerminal(t, host).follow(transcript)
+		host.Signal(syscall.SIGTERM)
+		host.WantExit(0)
+	}
+	sidecartest.Start(t, settings...).Must(409, "POST", "/locks/reboot", "limit=2")
+}

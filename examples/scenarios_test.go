@@ -1,0 +1,182 @@
+package examples
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+// scenarios lists the sections whose blocks build on each other, or need a store.
+var scenarios = []scenario{
+	{"README.md", []string{"Try it"}, tryReadme},
+	{"README.md", []string{"On Kubernetes"}, leaveToClusterTest},
+	{"docs/guides/locking.md", []string{"Lock an order", "Run it", "Free a stuck lock"}, payOrder},
+	{"docs/guides/locking.md", []string{"Fencing tokens"}, rejectFormerHolder},
+	{"docs/guides/leader.md", []string{"Elect a leader", "Run it"}, electLeader},
+	{"docs/guides/recipes.md", []string{"Lock several keys"}, lockSeveralKeys},
+	{"docs/guides/migrating.md", []string{"Use the same Redis key"}, shareKeyWithRedisPy},
+}
+
+func tryReadme(t *testing.T, r *reader) {
+	commands := strings.Split(strings.TrimSpace(r.next("sh")), "\n")
+	if len(commands) != 2 {
+		t.Fatalf("commands = %q, want one that starts a sidecar and one that runs the tests", commands)
+	}
+
+	// make treats the binary under test as built.
+	options := fmt.Sprintf("make -C '%s' --assume-old=build BINARY='%s' ", sidecartest.Root, sidecartest.Binary(t))
+	sidecar := serveCommand(t, strings.Replace(commands[0], "make ", options, 1))
+
+	// The tests cannot run themselves.
+	test, _, _ := strings.Cut(commands[1], "#")
+	findAll(t, ".ci/run", "(?m)^step "+strings.TrimSpace(test)+"$")
+
+	term := newTerminal(t, sidecar)
+	term.save("worker.py", r.next("python"))
+	term.follow(r.next("console"))
+	runBlock(term, r)
+	awaitNoLocks(t, sidecar)
+}
+
+// TestReadmeCommands in e2e runs these blocks in a cluster.
+func leaveToClusterTest(_ *testing.T, r *reader) {
+	for len(r.blocks) > 0 {
+		r.next("sh")
+	}
+}
+
+// offline makes pip and npm work without a network. pip finds Debian's packages instead,
+// and its value 0 turns the isolation of builds off.
+const offline = `export PATH=/usr/bin:$PATH PYTHONPATH=/usr/lib/python3/dist-packages
+export PIP_NO_INDEX=1 PIP_NO_BUILD_ISOLATION=0 PIP_NO_CACHE_DIR=1
+export npm_config_offline=true npm_config_audit=false npm_config_update_notifier=false npm_config_cache=$PWD/.npm`
+
+func payOrder(t *testing.T, r *reader) {
+	server := postgrestest.Start(t)
+	admin, _, _ := strings.Cut(server.AdminURL(), "?") // psql does not know its parameters
+	local := strings.NewReplacer("localhost:5432", server.Addr(), "sudo -u postgres psql", "psql "+admin)
+	program := r.next("python")
+
+	start(t, new(sidecartest.Process), "sh", "-ec", local.Replace(r.next("sh"))).WantExit(0)
+	serve := localize(t, local.Replace(r.next("sh")))
+
+	term := newTerminal(t, serveCommand(t, serve))
+	term.save("pay.py", program)
+	term.run(offline)
+	term.run(local.Replace(r.next("sh")))
+	term.follow(r.next("console"))
+
+	freeStuckLock(term, r, serveCommand(t, "LOCKSIDECAR_HOLDER=web-1 "+serve))
+}
+
+// freeStuckLock revokes the lock of a process that hangs on another host.
+func freeStuckLock(term *terminal, r *reader, otherHost *sidecartest.Process) {
+	t := term.t
+	holder := start(t, otherHost, sidecartest.Binary(t), "exec", "--ttl=15s", "orders/42", "--", "sh", "-c", "echo stuck; exec sleep 600")
+	holder.Await("stuck")
+
+	const heldElsewhere = 75
+	status, shown := splitStep(r.next("console"))
+	wantShown(t, term.start(status).WantExit(heldElsewhere).Stdout.String(), shown)
+
+	term.follow(r.next("console"))
+	holder.WantExit(76)
+	wantShown(t, term.run("python3 pay.py 42"), "already paid")
+}
+
+func rejectFormerHolder(t *testing.T, r *reader) {
+	db, err := pgx.Connect(t.Context(), postgrestest.Start(t).URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantRows := func(want int64, sql string, args ...any) {
+		t.Helper()
+		result, err := db.Exec(t.Context(), sql, args...)
+		if got := result.RowsAffected(); err != nil || got != want {
+			t.Fatalf("%s with %v changed %d rows, error = %v; want %d rows", sql, args, got, err, want)
+		}
+	}
+
+	column := findAll(t, "docs/guides/locking.md", "the column `(.*?)`")[0][1]
+	wantRows(0, "CREATE TABLE accounts (id int, balance int, "+column+")")
+	wantRows(1, "INSERT INTO accounts VALUES (7, 100)")
+
+	const former, current, account = 1, 2, 7
+	read, write, _ := strings.Cut(r.next("sql"), "\n")
+	wantRows(1, read, former, account)
+	wantRows(1, read, current, account)
+	wantRows(0, write, former, account, 90)
+	wantRows(0, read, former, account)
+	wantRows(1, write, current, account, 80)
+}
+
+func electLeader(t *testing.T, r *reader) {
+	sidecar := sidecartest.Start(t)
+	term := newTerminal(t, sidecar)
+	term.save("leader.mjs", r.next("js"))
+	term.run(offline)
+	term.run(r.next("sh"))
+
+	firstCommand, firstShown := splitStep(r.next("console"))
+	secondCommand, secondShown := splitStep(r.next("console"))
+	first := term.start("exec " + firstCommand)
+	first.Await("leading")
+	second := term.start("exec " + secondCommand)
+	awaitWaiting(t, sidecar)
+	wantShown(t, second.Stdout.String(), "")
+
+	first.Signal(syscall.SIGINT)
+	first.WantExit(0)
+	second.Await("leading")
+	wantShown(t, first.Stdout.String()+second.Stdout.String(), strings.Replace(firstShown, "^C", "", 1)+secondShown)
+
+	// After a loss, the work stops and then starts again.
+	sidecar.Must(204, "DELETE", "/locks/leader/shop?force=true", "")
+	second.Await("stopped")
+	verify.Eventually(t, "the replica leads again", func() bool { return strings.Count(second.Stdout.String(), "leading") == 2 })
+
+	second.Signal(syscall.SIGTERM)
+	second.WantExit(0)
+}
+
+// Transfers in opposite directions would deadlock if they acquired their keys in the given order.
+func lockSeveralKeys(t *testing.T, r *reader) {
+	const opposite = `
+from concurrent.futures import ThreadPoolExecutor
+with ThreadPoolExecutor(4) as pool:
+    list(pool.map(transfer, "ab" * 20 + "a", "ba" * 20 + "a"))
+`
+	term := newTerminal(t, sidecartest.Start(t))
+	program := r.next("python")
+	wantShown(t, startProgram(term, "python", program).WantExit(0).Stdout.String(), r.next("text"))
+	startProgram(term, "python", program+opposite).WantExit(0)
+}
+
+func shareKeyWithRedisPy(t *testing.T, r *reader) {
+	redis := redistest.Start(t).Addr()
+	sidecar := sidecartest.Start(t, "REDIS_MODE=single", "REDIS_ADDRS="+redis)
+	term := newTerminal(t, sidecar)
+
+	program := strings.ReplaceAll(r.next("python"), exampleRedis, redis)
+	wantShown(t, startProgram(term, "python", program).WantExit(0).Stdout.String(), r.next("text"))
+
+	// The page also warns of a lock without an expiry, and of Redisson's hash.
+	startProgram(term, "python", program+`
+old.redis.lock("lock:no-expiry").acquire()
+old.redis.hset("lock:hash", "thread", 1)
+old.redis.expire("lock:hash", 600)
+`).WantExit(0)
+	for _, key := range []string{"no-expiry", "hash"} {
+		if body := sidecar.Must(422, "POST", "/locks/"+key, "wait=1s"); !strings.Contains(body, "key_conflict") {
+			t.Errorf("response for the key %s = %s, want key_conflict", key, body)
+		}
+	}
+}
