@@ -1,0 +1,26 @@
+package docs
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// movedPages only point to their new location, because released versions name them.
+var movedPages = []string{"install.md", "kubernetes-store.md", "kustomize.md", "operations.md", "postgres.md", "recipes.md", "redis.md"}
+
+func TestIndexListsEveryPage(t *testing.T) {
+	links := captures(`\]\(([^)#]+)`, readFile(t, "docs/README.md"))
+
+	for file := range readFiles(t, ".md") {
+		page, inManual := strings.CutPrefix(file, "docs/")
+		if !inManual || page == "README.md" {
+			continue
+		}
+
+		got := slices.Contains(links, page)
+		if want := !slices.Contains(movedPages, page); got != want {
+			t.Errorf("docs/README.md lists %s = %v, want %v", page, got, want)
+		}
+	}
+}

@@ -1,0 +1,23 @@
+package docs
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestInstallationNamesThePublishedCharts(t *testing.T) {
+	workflow := readFile(t, ".github/workflows/ci.yml")
+	registries := captures(`helm push "\$chart" "(.*)"`, workflow)
+	if len(registries) != 1 {
+		t.Fatalf("the workflow pushes charts to %q, want one registry", registries)
+	}
+	owner := captures(`module github.com/([^/]+)/`, readFile(t, "go.mod"))[0]
+	registry := strings.ReplaceAll(registries[0], "$GITHUB_REPOSITORY_OWNER", owner)
+
+	got := captures("`(oci://[^`]+)`", readFile(t, "docs/deploy/install.md"))
+	want := []string{registry + "/locksidecar", registry + "/locksidecar-lib"}
+	if !slices.Equal(got, want) {
+		t.Errorf("addresses in docs/deploy/install.md = %q, want %q", got, want)
+	}
+}
