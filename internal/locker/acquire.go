@@ -22,6 +22,10 @@ import (
 // and a *store.Error for which store.IsCertain is true. After an error, whatever the
 // store may have granted is released.
 func (l *Locker) Acquire(ctx context.Context, r Request) (status Status, repeated bool, err error) {
+	if r.Once && l.cfg.OnRunID != nil {
+		l.cfg.OnRunID()
+	}
+
 	start := time.Now()
 	repeated, err = l.acquire(ctx, &r, &status)
 	l.flushJournal()

@@ -10,23 +10,29 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
-// guardWarningPrinter is a log handler that prints the warning about a missing restart
-// guard. It is a configuration warning, but only the store can find it.
-type guardWarningPrinter struct{}
+// checkPrinter is a log handler that prints the warnings of some checks. They are
+// configuration warnings, but only the store can find them.
+type checkPrinter struct {
+	eviction bool // in addition to a missing restart guard
+}
 
-func (guardWarningPrinter) Enabled(_ context.Context, level slog.Level) bool {
+func (*checkPrinter) Enabled(_ context.Context, level slog.Level) bool {
 	return level == slog.LevelWarn
 }
-func (p guardWarningPrinter) WithAttrs([]slog.Attr) slog.Handler { return p }
-func (p guardWarningPrinter) WithGroup(string) slog.Handler      { return p }
+func (p *checkPrinter) WithAttrs([]slog.Attr) slog.Handler { return p }
+func (p *checkPrinter) WithGroup(string) slog.Handler      { return p }
 
-func (guardWarningPrinter) Handle(_ context.Context, record slog.Record) error {
+func (p *checkPrinter) Handle(_ context.Context, record slog.Record) error {
 	for attr := range record.Attrs {
-		if attr.Equal(slog.String("check", diagnosis.CheckRestartGuard)) {
+		if attr.Key == "check" && p.prints(attr.Value.String()) {
 			printWarnings([]string{record.Message})
 		}
 	}
 	return nil
+}
+
+func (p *checkPrinter) prints(check string) bool {
+	return check == diagnosis.CheckRestartGuard || check == diagnosis.CheckEviction && p.eviction
 }
 
 // maxHiddenErrors bounds the causes that are added to a command's error.

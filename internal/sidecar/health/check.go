@@ -43,6 +43,13 @@ func (m *Monitor) RequireSafe(ctx context.Context) error {
 	return nil
 }
 
+// CheckNow logs the current warnings before it returns. It does nothing if the store is down.
+func (m *Monitor) CheckNow(ctx context.Context) {
+	if m.Up() {
+		_, _ = m.check(ctx) // the first real request reports a failure
+	}
+}
+
 // check reads the store's configuration and logs new warnings.
 func (m *Monitor) check(ctx context.Context) (diagnosis.Report, error) {
 	report, err := m.fetchReport(ctx)
@@ -53,9 +60,7 @@ func (m *Monitor) check(ctx context.Context) (diagnosis.Report, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.report = report
-	for _, node := range m.nodesLocked() {
-		m.logReportLocked(node)
-	}
+	m.logReportsLocked()
 	return report, nil
 }
 
@@ -78,6 +83,12 @@ func (m *Monitor) fetchReport(ctx context.Context) (diagnosis.Report, error) {
 		return diagnosis.Report{}, context.Cause(ctx)
 	case err := <-done:
 		return report, err
+	}
+}
+
+func (m *Monitor) logReportsLocked() {
+	for _, node := range m.nodesLocked() {
+		m.logReportLocked(node)
 	}
 }
 

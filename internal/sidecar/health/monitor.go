@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -30,6 +31,8 @@ type Monitor struct {
 	timeout time.Duration
 	log     *slog.Logger
 	recheck chan struct{} // requests a configuration check ahead of schedule
+
+	checksRecords atomic.Bool // see CheckRecords
 
 	mu       sync.Mutex
 	inFlight chan struct{} // closed when the running ping ends; nil if none runs
@@ -110,10 +113,15 @@ func (m *Monitor) Close() {
 
 // nodesLocked returns the nodes of a quorum, or any other store as one unnamed node.
 func (m *Monitor) nodesLocked() []diagnosis.NodeHealth {
+	nodes := []diagnosis.NodeHealth{{Err: m.pingErr, Report: m.report}}
 	if quorum, ok := m.Store.(diagnosis.Quorum); ok {
-		return quorum.Nodes()
+		nodes = quorum.Nodes()
 	}
-	return []diagnosis.NodeHealth{{Err: m.pingErr, Report: m.report}}
+
+	for i, node := range nodes {
+		nodes[i].Report.Warnings = m.relevantWarnings(node.Report.Warnings)
+	}
+	return nodes
 }
 
 func (m *Monitor) nodes() []diagnosis.NodeHealth {

@@ -174,6 +174,30 @@ func TestDiagnosticsDoNotAffectReadiness(t *testing.T) {
 	})
 }
 
+func TestWarningAboutRecordsNeedsARunID(t *testing.T) {
+	warning := diagnosis.Warning{Check: diagnosis.CheckPersistence, Message: "forgets", RecordsOnly: true}
+	for name, open := range map[string]func() store.Store{
+		"one server": func() store.Store { return newServer(warning) },
+		"quorum": func() store.Store {
+			return redlock.New(redlock.Config{Nodes: []store.Store{newServer(warning), newServer(), newServer()}, Names: []string{"a", "b", "c"}})
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m, log := start(t, open())
+			for want := range 2 { // before and after the first ID
+				shown := len(wantStatus(t, m, ""))
+				logged := strings.Count(log.String(), "forgets")
+				counted := m.Warnings()[diagnosis.CheckPersistence]
+				if shown != want || logged != want || counted != (want == 1) {
+					t.Errorf("%s: shown %d times, logged %d times, in the metric: %v; want %d of each", name, shown, logged, counted, want)
+				}
+				m.CheckRecords()
+				m.CheckRecords()
+			}
+		})
+	}
+}
+
 func TestClockStepIsReportedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer()

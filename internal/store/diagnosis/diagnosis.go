@@ -43,6 +43,10 @@ type Warning struct {
 	// Unsafe means that normal operation or a single fault can lose a held lock.
 	// With LOCKSIDECAR_STRICT, the sidecar then refuses to start.
 	Unsafe bool
+
+	// RecordsOnly means that locks are safe, but done records are not. Such a warning is shown
+	// only after a client has used a run ID.
+	RecordsOnly bool
 }
 
 // The checks. Each is a label value of the store warnings metric.

@@ -112,11 +112,14 @@ func serverWarnings(config Config, info serverInfo) []diagnosis.Warning {
 
 	if policy := info.MaxmemoryPolicy; policy != unknown && policy != "noeviction" {
 		warn(diagnosis.CheckEviction, true,
-			"maxmemory-policy is %s: Redis can evict held locks when memory is full; use noeviction", policy)
+			"maxmemory-policy is %s: Redis can evict held locks and done records when memory is full; use noeviction", policy)
 	}
 	if problem, lossy := lossyPersistence[info.Persistence]; lossy && !guarded {
 		warn(diagnosis.CheckPersistence, true,
 			"%s: after a Redis restart, a held lock can be granted again; %s", problem, persistenceAdvice(config, info))
+	}
+	if problem, lossy := lossyPersistence[info.Persistence]; lossy && guarded {
+		warnings = append(warnings, forgottenRecordsWarning(problem))
 	}
 	if info.Replicas > 0 && !waitsForReplicas {
 		warn(diagnosis.CheckReplicas, !guarded,
@@ -140,6 +143,16 @@ func serverWarnings(config Config, info serverInfo) []diagnosis.Warning {
 				"if you operate the server, configure its time service to slew the clock", info.ClockStep.Round(time.Millisecond))
 	}
 	return warnings
+}
+
+// forgottenRecordsWarning applies despite the restart guard, which only outlasts the locks.
+func forgottenRecordsWarning(problem string) diagnosis.Warning {
+	return diagnosis.Warning{
+		Check: diagnosis.CheckPersistence,
+		Message: problem + ": after a Redis restart, a run that has succeeded can run again, despite the restart guard; " +
+			"set appendonly yes, or use another store for run IDs",
+		RecordsOnly: true,
+	}
 }
 
 // persistenceAdvice allows for managed services, which disable CONFIG and may have no
