@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // timeout moves to its own process group, so the forwarded signal does not reach it.
@@ -36,22 +37,36 @@ func TestOutputFilterFinishesUnderTheLock(t *testing.T) {
 	c.want(0, "--every 1h k -- false")
 }
 
-func TestScheduledRunFailsIfBackgroundProcessesAreStopped(t *testing.T) {
+func TestResultOfARunWhoseBackgroundProcessesAreStopped(t *testing.T) {
 	t.Parallel()
 	c, _ := throughSidecar(t, redistest.Start(t).Addr())
 
 	for key, tt := range map[string]struct {
 		flag, exit string
 		wantCode   int
+		wantRerun  bool
 	}{
-		"plain":  {"--nonblock", "0", 0},
-		"every":  {"--every=1h", "0", exitLost},
-		"id":     {"--id=1", "0", exitLost},
-		"once":   {"--once=1h", "0", exitLost},
-		"failed": {"--once=1h", "3", 3},
+		"plain":  {"--nonblock", "0", 0, true},
+		"every":  {"--every=1h", "0", 0, false},
+		"once":   {"--once=1h", "0", 0, false},
+		"id":     {"--id=1", "0", exitLost, true},
+		"failed": {"--once=1h", "3", 3, true},
 	} {
 		c.start(tt.flag, "--background-wait=10ms", key, "--", "sh", "-c", "sleep 1000 & exit "+tt.exit).
 			WantExit(tt.wantCode, "did not finish within 10ms (--background-wait)")
-		c.want(0, tt.flag+" "+key+" -- echo it_has_run", "it_has_run")
+
+		next := c.want(0, tt.flag+" "+key+" -- echo it_has_run")
+		verify.Equal(t, key+": the next start runs", next.Stdout.String() != "", tt.wantRerun)
 	}
+}
+
+func TestEveryFailsIfASignalStopsItsBackgroundProcesses(t *testing.T) {
+	t.Parallel()
+	c, _ := throughSidecar(t, redistest.Start(t).Addr())
+	job := c.start("-v", "--every=1h", "k", "--", "sh", "-c", "sleep 1000 &")
+	job.Await("for the command's background processes")
+
+	job.Signal(syscall.SIGTERM)
+	job.WantExit(exitLost, "the run has failed")
+	c.want(0, "--every 1h k -- echo it_has_run", "it_has_run")
 }

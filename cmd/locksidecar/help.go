@@ -12,7 +12,10 @@ import (
 	"github.com/locksidecar/locksidecar/internal/config"
 )
 
-// addHelp adds the help command and appends the exit codes to every help text.
+// commandsWithExitCodes are those whose exit codes a script has to tell apart.
+var commandsWithExitCodes = []string{"exec", "lock", "status"}
+
+// addHelp adds the help command, and appends the exit codes to the help texts that need them.
 func addHelp(root *cobra.Command) {
 	// By default, "help" exits 0 for an unknown command.
 	root.InitDefaultHelpCmd()
@@ -27,6 +30,9 @@ func addHelp(root *cobra.Command) {
 	printHelp := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		printHelp(cmd, args)
+		if !slices.Contains(commandsWithExitCodes, cmd.Name()) {
+			return
+		}
 
 		fmt.Fprint(cmd.OutOrStdout(), "\nExit codes:\n")
 		for _, row := range exitCodeHelp {
@@ -45,6 +51,9 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 	name := unknown.GetSpecifiedName()
 	var similar []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
 		if len(name) > 1 && config.Near(name, f.Name) || slices.Contains(flagsOfOtherTools[name], f.Name) {
 			similar = append(similar, "--"+f.Name)
 		}

@@ -28,6 +28,9 @@ func (e *CommandError) Error() string {
 type ConflictError struct {
 	Err      error
 	Reported bool // Run has explained the conflict on stderr
+
+	// GaveUpTick means that a tick of --cron may never run. The user must always be told.
+	GaveUpTick bool
 }
 
 func (e *ConflictError) Error() string { return e.Err.Error() }

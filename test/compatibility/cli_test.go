@@ -29,11 +29,31 @@ func TestCommandsAndFlags(t *testing.T) {
 					expandAll(help, `^ +(-\w), (--[\w-]+) `, command+" $1 is short for $2"),
 					expandAll(help, `^ +(?:-\w, )?(--[\w-]+)  `, command+" $1 takes no value"),
 					expandAll(help, `^ +(?:-\w, )?(--[\w-]+) \S+  `, command+" $1 takes a value"),
+					hiddenFlagFacts(t, v, command),
 				)
 			}
 			return facts
 		})
 	})
+}
+
+// hiddenFlags still work, but the help of the current version does not show them.
+var hiddenFlags = map[string][]string{
+	"exec": {"--every", "--once", "--min-hold", "--free-on-failure"},
+	"lock": {"--min-hold"},
+}
+
+// hiddenFlagFacts describes the hidden flags that a command accepts.
+func hiddenFlagFacts(t *testing.T, v *version, command string) []string {
+	var facts []string
+	for _, flag := range hiddenFlags[command] {
+		if code, _ := v.run(t, nil, command, flag+"=1h", "--help"); code == 0 {
+			facts = append(facts, command+" "+flag+" takes a value")
+		} else if code, _ := v.run(t, nil, command, flag, "--help"); code == 0 {
+			facts = append(facts, command+" "+flag+" takes no value")
+		}
+	}
+	return facts
 }
 
 func TestExitCodesAndOutputVariables(t *testing.T) {

@@ -8,8 +8,9 @@ import (
 
 // Schedule is a parsed cron expression. Its methods return times in UTC.
 type Schedule struct {
-	text string
-	zone *time.Location
+	text      string
+	zone      *time.Location
+	namesZone bool
 
 	wallTicks robfig.Schedule // in readings of the zone's clock; see wallClock
 	fixedTime bool
@@ -18,6 +19,16 @@ type Schedule struct {
 
 // String returns the expression with single spaces.
 func (s *Schedule) String() string { return s.text }
+
+// DefaultsToUTC reports whether the ticks depend on a time zone that the expression does not name.
+func (s *Schedule) DefaultsToUTC() bool { return !s.namesZone && s.interval == 0 }
+
+// In returns the same schedule in another time zone.
+func (s *Schedule) In(zone *time.Location) *Schedule {
+	moved := *s
+	moved.zone = zone
+	return &moved
+}
 
 // Latest returns the latest tick that is not after t.
 func (s *Schedule) Latest(t time.Time) time.Time {

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+func TestCronFailsIfItFitsOnlyTheHostsZone(t *testing.T) {
+	t.Parallel()
+	c := withoutSidecar(t, redistest.Start(t).Addr())
+	expression, _ := dailyAt(time.Now().Add(9 * time.Hour)) // the time in Tokyo
+	start := func(expression, command string) string {
+		return fmt.Sprintf("TZ=Asia/Tokyo locksidecar exec --direct --cron '%s' %s", expression, command)
+	}
+
+	c.shell(0, start(expression, "k -- echo it_has_run"), "it_has_run", "host's time zone", "CRON_TZ")
+	c.shell(exitUnavailable, start(expression, "-q -E 0 k -- false"), "host's time zone", "CRON_TZ")
+
+	c.shell(0, start("CRON_TZ=Asia/Tokyo "+expression, "k -- echo it_has_run"), "it_has_run")
+	wantSilence(t, c.shell(0, start("CRON_TZ=Asia/Tokyo "+expression, "k -- false")))
+}
+
+func TestMaxDelayDecidesWhetherALateSkipFails(t *testing.T) {
+	t.Parallel()
+	c := withoutSidecar(t, redistest.Start(t).Addr())
+	expression, _ := dailyAt(time.Now().Add(-40 * time.Minute))
+	c.args = append(c.args, "--cron", expression)
+
+	wantSilence(t, c.want(0, "--max-delay 1h k -- true"))
+	wantSilence(t, c.want(0, "--max-delay 1h k -- false"))
+	c.want(exitUnavailable, "-q -E 0 --max-delay 30m k -- false", "has already succeeded", "--max-delay (30m)")
+	c.want(0, "--max-delay 30m other -- echo it_has_run", "it_has_run", "--max-delay (30m)")
+}
+
+func TestQuietDoesNotHideATickThatIsGivenUp(t *testing.T) {
+	t.Parallel()
+	c, _ := throughSidecar(t, redistest.Start(t).Addr())
+	c.startJob("--cron=@every 876000h")
+
+	c.start("-q", "--cron=@every 2s", "k", "--", "true").WantExit(exitNotAcquired, "gave up on the tick", "the next tick has begun")
+	c.want(0, "-q -n -E 0 --cron=@yearly k -- true", "gave up on the tick", "another run holds the lock")
+
+	// The tick is not lost if another start is running it.
+	wantSilence(t, c.start("-q", "-n", "--cron=@every 876000h", "k", "--", "true").WantExit(exitNotAcquired))
+}
+
+func TestSkipByIDPrintsOneLine(t *testing.T) {
+	t.Parallel()
+	c := withoutSidecar(t, redistest.Start(t).Addr())
+	c.want(0, "--id null k -- true")
+
+	skipped := c.want(0, "--id null k -- false", `skipped, because run "null" has already succeeded`)
+	verify.Equal(t, "lines on stderr", strings.Count(skipped.Stderr.String(), "\n"), 1)
+	wantSilence(t, c.want(0, "--quiet --id null k -- false"))
+}
+
+func TestSkipNamesTheCommandForARerun(t *testing.T) {
+	t.Parallel()
+	expression, _ := dailyAt(time.Now().Add(-6 * time.Hour))
+	withAndWithoutSidecar(t, func(t *testing.T, execFor func(string) commander) {
+		c := execFor(redistest.Start(t).Addr())
+		for _, flag := range []string{"--cron=" + expression, "--id=it's $(JOB_NAME)"} {
+			c.start(flag, "a key", "--", "true").WantExit(0)
+			skipped := c.start(flag, "a key", "--", "false").WantExit(0, "locksidecar break 'a key' --id ")
+
+			_, command, _ := strings.Cut(skipped.Stderr.String(), "to run it again, first run: ")
+			c.shell(0, strings.TrimSpace(command)+" --yes")
+			c.start(flag, "a key", "--", "echo", "it_has_run").WantExit(0, "it_has_run")
+		}
+	})
+}
+
+func TestSuccessAfterASignalIsReported(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"--id=1", "--every=1h", "--once=1h"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			job := withoutSidecar(t, redistest.Start(t).Addr()).startJob("--quiet", flag)
+
+			job.Signal(syscall.SIGTERM)
+			job.WantExit(0, "recorded a success after SIGTERM")
+		})
+	}
+}
