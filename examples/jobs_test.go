@@ -1,0 +1,169 @@
+package examples
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+const (
+	jobsGuide = "docs/guides/jobs.md"
+	codeBlock = "(?s)\n```([a-z]*)\n(.*?)```\n"
+)
+
+// jobHosts runs the guide's commands on hosts that share a store. The tick is moved to some
+// hours ago, so that the output does not depend on the time of day.
+type jobHosts struct {
+	t      *testing.T
+	blocks []string // those that the test has not used yet
+	bin    string   // stands for /usr/local/bin
+}
+
+func newJobHosts(t *testing.T, pingURL string) *jobHosts {
+	h := &jobHosts{t: t, bin: t.TempDir()}
+	tick := time.Now().UTC().Add(-9 * time.Hour).Truncate(time.Hour)
+	adapt := strings.NewReplacer(
+		"redis.example.com:6379", redistest.Start(t).Addr(),
+		"https://hc-ping.com", pingURL,
+		"/usr/local/bin/locksidecar", sidecartest.Binary(t),
+		"/usr/local/bin", h.bin,
+		"0 3 * * *", fmt.Sprintf("0 %d * * *", tick.Hour()),
+		"2027-01-08T03:00:00Z", tick.Format(time.RFC3339),
+	)
+	for _, block := range findAll(t, jobsGuide, codeBlock) {
+		h.blocks = append(h.blocks, adapt.Replace(block[2]))
+	}
+	return h
+}
+
+// next returns the guide's next code block, which must contain text.
+func (h *jobHosts) next(text string) string {
+	h.t.Helper()
+	if len(h.blocks) == 0 || !strings.Contains(h.blocks[0], text) {
+		h.t.Fatalf("remaining code blocks = %q, want the first to contain %q", h.blocks, text)
+	}
+	block := h.blocks[0]
+	h.blocks = h.blocks[1:]
+	return block
+}
+
+// install saves an executable file in the directory that is also the working directory.
+func (h *jobHosts) install(name, text string) {
+	h.t.Helper()
+	if err := os.Rename(writeScript(h.t, name, text), filepath.Join(h.bin, name)); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// run returns a script's stdout and stderr together.
+func (h *jobHosts) run(host, script string, wantCode int) string {
+	h.t.Helper()
+	cmd := sidecartest.Command(h.t, "sh", []string{"HOLDER=" + host}, "-ec", "exec 2>&1; PATH=$PWD:$PATH; "+script)
+	cmd.Dir = h.bin
+	return sidecartest.Launch(h.t, cmd).WantExit(wantCode).Stdout.String()
+}
+
+// replay runs a transcript with prompts such as "host-a$ ". An ellipsis stands for any text.
+func (h *jobHosts) replay(transcript string) {
+	h.t.Helper()
+	steps := regexp.MustCompile(`(?m)^(host-\w)\$ (.*)\n((?:[^$\n]*\n)*)`).FindAllStringSubmatch(transcript, -1)
+	verify.Equal(h.t, "commands in the transcript", len(steps), strings.Count(transcript, "$ "))
+
+	for _, step := range steps {
+		host, command, want := step[1], step[2], step[3]
+		pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(want), "…", ".*") + "$"
+		if got := h.run(host, command, 0); !regexp.MustCompile(pattern).MatchString(got) {
+			h.t.Errorf("%s on %s\ngot:  %s\nwant: %s", command, host, got, want)
+		}
+	}
+}
+
+// TestJobsGuide follows the guide from top to bottom, and fails if it leaves out a code block.
+func TestJobsGuide(t *testing.T) {
+	t.Parallel()
+	var pings atomic.Int64
+	pinged := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		pings.Add(1)
+		w.WriteHeader(http.StatusNotFound) // a failed ping must not fail the job
+	}))
+	t.Cleanup(pinged.Close)
+	h := newJobHosts(t, pinged.URL)
+
+	script := h.next("#!/bin/sh")
+	h.install("nightly-report", script)
+	h.replay(h.next("host-a$"))
+
+	crontab := strings.SplitN(h.next("nightly-report"), " ", 6)
+	verify.Contains(t, "the script", script, strings.Join(crontab[:5], " "))
+	verify.Contains(t, "the crontab's output", h.run("host-b", crontab[5], 0), "skipped")
+
+	service, timer, enable := h.next("[Service]"), h.next("[Timer]"), h.next("systemctl")
+	_, command, _ := strings.Cut(service, "ExecStart=")
+	command, _, _ = strings.Cut(command, "\n")
+	verify.Contains(t, "the service's output", h.run("host-b", command, 0), "skipped")
+	t.Run("systemd", func(t *testing.T) { checkTimer(&jobHosts{t: t, bin: h.bin}, service, timer, enable) })
+
+	withPing, rerun := h.next("curl"), h.next("locksidecar break")
+	verify.Contains(t, "the rerun's output", h.run("host-b", rerun, 0), "reporting for")
+
+	h.install("nightly-report", withPing)
+	h.install("report.sh", "#!/bin/sh\nexit 3")
+	h.run("host-a", rerun, 3)
+	verify.Equal(t, "pings after a failure", pings.Load(), 0)
+
+	h.install("report.sh", "#!/bin/sh")
+	h.run("host-b", "nightly-report", 0)
+	h.run("host-a", "nightly-report", 0)
+	verify.Equal(t, "pings after a success and a skip", pings.Load(), 1)
+
+	verify.Equal(t, "code blocks that were not run", len(h.blocks), 0)
+}
+
+// checkTimer checks the units with systemd's tools. No test can assume a running systemd, so the
+// timer is enabled in another root directory, but not started.
+func checkTimer(h *jobHosts, service, timer, enable string) {
+	h.t.Helper()
+	if _, err := exec.LookPath("systemd-analyze"); err != nil {
+		h.t.Skip("systemd is not installed")
+	}
+
+	const units = "etc/systemd/system"
+	h.run("host-a", "mkdir -p "+units, 0)
+	for _, unit := range []string{service, timer} {
+		name, _, _ := strings.Cut(strings.TrimPrefix(unit, "# "), "\n")
+		if err := os.WriteFile(filepath.Join(h.bin, units, name), []byte(unit), 0o644); err != nil {
+			h.t.Fatal(err)
+		}
+	}
+
+	if output := h.run("host-a", "systemd-analyze verify --man=no "+units+"/*", 0); strings.Contains(output, "nightly-report") {
+		h.t.Errorf("systemd-analyze prints %q, want nothing about the units", output)
+	}
+	h.run("host-a", strings.Replace(enable, "--now", `--root="$PWD"`, 1)+"test -L "+units+"/timers.target.wants/nightly-report.timer", 0)
+}
+
+func TestShellHandlesAnyMessageOnce(t *testing.T) {
+	t.Parallel()
+	sidecar := sidecartest.Start(t)
+	snippet := pointAt(sidecar, findAll(t, "docs/jobs.md", "```sh\n([^`]*curl[^`]*)```")[0][1])
+
+	for _, id := range []string{"order#42", "order#43", "a b&done=false", "100%+é"} {
+		script := strings.ReplaceAll(snippet, "order-42", id)
+		for i, want := range []string{"working\n", ""} {
+			got := start(t, sidecar, "sh", "-c", script).WantExit(0).Stdout.String()
+			verify.Equal(t, fmt.Sprintf("output of delivery %d of %q", i+1, id), got, want)
+		}
+	}
+}
