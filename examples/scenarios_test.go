@@ -53,10 +53,8 @@ func leaveToClusterTest(_ *testing.T, r *reader) {
 	}
 }
 
-// offline makes pip and npm work without a network. pip finds Debian's packages instead,
-// and its value 0 turns the isolation of builds off.
-const offline = `export PATH=/usr/bin:$PATH PYTHONPATH=/usr/lib/python3/dist-packages
-export PIP_NO_INDEX=1 PIP_NO_BUILD_ISOLATION=0 PIP_NO_CACHE_DIR=1
+// offline keeps pip and npm from using the network and the user's caches.
+const offline = `export PIP_NO_INDEX=1 PIP_NO_CACHE_DIR=1
 export npm_config_offline=true npm_config_audit=false npm_config_update_notifier=false npm_config_cache=$PWD/.npm`
 
 func payOrder(t *testing.T, r *reader) {
