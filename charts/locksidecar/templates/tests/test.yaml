@@ -10,6 +10,7 @@ helm template thus has no test pods, which kubectl apply would run and could not
 {{- /* Rename the volumes so that they do not collide with those of the injected sidecar. */}}
 {{- $container := include "locksidecar._container" $s | replace "- {name: locksidecar-" "- {name: test-" | fromYamlArray | first }}
 {{- $volumes := include "locksidecar._volumes" $s | replace "name: locksidecar-" "name: test-" | replace "secretName:" "optional: true, secretName:" }}
+{{- $namingSecrets := include "locksidecar.namingSecrets" (dict "container" $container "volumes" (fromYamlArray $volumes) "namespace" .Release.Namespace) | fromJson }}
 # Each pod acquires a lock and then tries to acquire it again directly from the
 # store, as another pod would. The second attempt must be refused, which -E 0
 # turns into exit code 0. If it succeeds, it runs an unknown command and fails.
@@ -19,6 +20,7 @@ helm template thus has no test pods, which kubectl apply would run and could not
 # if there is a namespace selector, which may exclude the release's namespace.
 {{- range $weight, $exec := list (list "exec" "--direct") (list "exec") }}
 {{- if or (eq $weight 0) $.Values.injector.enabled $leases }}
+{{- $test := ternary $namingSecrets $container (eq $weight 0) }}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -43,8 +45,8 @@ spec:
   containers:
     - name: test
       args: {{ concat $exec (list "--wait" "90s" $key "--" "/locksidecar" "exec" "--direct" "-n" "-E" "0" $key "--" "/locksidecar" "acquired-twice") | toJson }}
-      env: {{ concat (include "locksidecar._appEnv" $s | fromYamlArray) $container.env | toJson }}
-      {{- pick $container "image" "imagePullPolicy" "resources" "securityContext" "volumeMounts" | toYaml | nindent 6 }}
+      env: {{ concat (include "locksidecar._appEnv" $s | fromYamlArray) $test.env | toJson }}
+      {{- pick $test "image" "imagePullPolicy" "resources" "securityContext" "volumeMounts" | toYaml | nindent 6 }}
     {{- if and (eq $weight 1) $leases }}
     # An uncontended lock needs only some of the permissions. The sidecar checks all of them.
     - name: permissions
