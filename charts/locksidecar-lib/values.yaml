@@ -16,7 +16,7 @@ store:
   kubernetes:
     namespaces: []
     serviceAccounts: []
-    leaseNamespace: "" # default: the release's namespace
+    leaseNamespace: "" # default: the release's namespace; $(POD_NAMESPACE) for each pod's own
     otherLeases: []
     createRBAC: true
   postgres:

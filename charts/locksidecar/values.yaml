@@ -44,7 +44,7 @@ store:
     namespaces: []
     # -- Service accounts whose pods may use locks, as `NAMESPACE/NAME`, or as `NAME` in the release's namespace.
     serviceAccounts: []
-    # -- Namespace of the Leases. It must exist. Defaults to the release's namespace.
+    # -- Namespace of the Leases, which must exist. With `$(POD_NAMESPACE)`, each namespace has its own locks. Defaults to the release's namespace, where all namespaces share their locks.
     leaseNamespace: ""
     # -- Names of Leases in that namespace that these accounts may change although they are not locks.
     otherLeases: []

@@ -158,13 +158,17 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
 {{- end }}
 {{- end }}
 
-{{/* The pod's service account, for the sidecar alone. automountServiceAccountToken does not affect it. */}}
+{{/*
+The pod's service account, for the sidecar alone. automountServiceAccountToken does not affect it.
+A kubelet does not replace the tokens of a terminating pod. The API server extends a token of
+exactly 3607 s, like the pod's ordinary one, so that it outlasts a long grace period.
+*/}}
 {{- define "locksidecar._tokenVolume" -}}
 - name: locksidecar-token
   projected:
     defaultMode: 0444
     sources:
-      - serviceAccountToken: {path: token, expirationSeconds: 3600}
+      - serviceAccountToken: {path: token, expirationSeconds: 3607}
       - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
       - downwardAPI: {items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]}
 {{- end }}

@@ -100,6 +100,34 @@ that protection.
 {{- mergeOverwrite (deepCopy .redis) (get $unused (toString .store.mode) | default dict) | toYaml -}}
 {{- end }}
 
+{{/* Where a store's locks are, in words. It omits extraEnv, whose addresses can contain a password. */}}
+{{- define "locksidecar.place" -}}
+{{- if eq .store.type "kubernetes" -}}
+Leases in the namespace {{ .store.kubernetes.leaseNamespace }}
+{{- else if eq .store.type "postgres" -}}
+the PostgreSQL database of the Secret {{ .store.postgres.existingSecret }}
+{{- else -}}
+{{ ternary "etcd" "Redis" (eq .redis.mode "etcd") }} at {{ join "," .redis.addresses }}
+{{- end -}}
+{{- end }}
+
+{{/* Not empty if the same key is a different lock in each namespace. */}}
+{{- define "locksidecar.locksPerNamespace" -}}
+{{- $prefix := dig "LOCKSIDECAR_KEY_PREFIX" .locks.keyPrefix .extraEnv -}}
+{{- if or (contains "$(POD_NAMESPACE)" $prefix) (include "locksidecar._leasesPerNamespace" .) }}true{{ end -}}
+{{- end }}
+
+{{/* The namespaces that share a store's Leases although no value asks for that. */}}
+{{- define "locksidecar.sharingByDefault" -}}
+{{- $namespaces := list -}}
+{{- if and (eq .store.type "kubernetes") .defaultLeaseNamespace (not (include "locksidecar.locksPerNamespace" .)) -}}
+{{- range include "locksidecar._subjects" . | fromYamlArray -}}
+{{- $namespaces = append $namespaces (include "locksidecar._subjectNamespace" .) -}}
+{{- end -}}
+{{- end -}}
+{{- $namespaces | uniq | sortAlpha | toJson -}}
+{{- end }}
+
 {{/* A CEL pattern that distinguishes a storeID from a label that a user has set. */}}
 {{- define "locksidecar.storeIDPattern" }}"-[0-9a-f]{8}$"{{ end }}
 

@@ -14,7 +14,7 @@ automountServiceAccountToken: false
 {{- $arguments := dict "settings" $s "name" (print $s.policy "-leases") "labels" $labels }}
 {{- include "locksidecar._rbac" $arguments }}
 {{- if $.Values.guard.enabled }}
-{{- include "locksidecar._leasePolicy" $arguments }}
+{{- include "locksidecar._leasePolicies" $arguments }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -2,8 +2,8 @@
 {{- $annotations := include "locksidecar.annotations" .Values | fromYaml }}
 {{- $moves := pick $annotations "store" "key-prefix" }}
 {{- $risk := "Running pods keep the old value, so an old and a new pod can hold the same lock. Stop the old pods before new ones start; see docs/kubernetes.md#change-the-store" }}
-# Warns if a workload moves its locks, selects a store with a label, may not use its
-# store's Leases, or loses its pod-level requests.
+# Warns if a workload moves its locks, replaces its sidecar, selects a store with a label,
+# may not use its store's Leases, or loses its pod-level requests.
 # guard.advice does not apply, because Deny would make a planned move impossible.
 {{- include "locksidecar.policy" (dict "release" . "name" "store" "failurePolicy" "Ignore" "actions" (list "Warn" "Audit") "namespaces" .Values.injector.namespaceSelector) }}
     - name: old_pod
@@ -11,6 +11,9 @@
         oldObject == null ? variables.pod : request.kind.kind == "CronJob" ? dyn(oldObject).spec.jobTemplate.spec.template : dyn(oldObject).spec.template
     - name: was_injected
       expression: variables.old_pod.?metadata.?labels[?"locksidecar.io/inject"].orValue("") == "true"
+    - name: had_sidecar
+      expression: >-
+        (variables.old_pod.spec.containers + variables.old_pod.spec.?initContainers.orValue([])).exists(c, c.name == "locksidecar")
     {{- range $name, $annotation := $moves }}
     - name: {{ snakecase $name }} # the old and the new value
       expression: >-
@@ -34,15 +37,26 @@
     {{- range $name, $s := include "locksidecar.stores" . | fromYaml }}
     {{- if and (eq $s.store.type "kubernetes") $.Values.injector.enabled }}
     {{- $account := `variables.pod.spec.?serviceAccountName.orValue("default")` }}
+    {{- $namespace := ternary (toJson $s.store.kubernetes.leaseNamespace) "request.namespace" (not (include "locksidecar._leasesPerNamespace" $s)) }}
     - expression: >-
         variables.store[1] != {{ toJson $name }} || variables.has_sidecar && variables.label != {{ toJson $s.storeID }} ||
         authorizer.serviceAccount(request.namespace, {{ $account }})
-          .group("coordination.k8s.io").resource("leases").namespace({{ toJson $s.store.kubernetes.leaseNamespace }}).check("create").allowed()
+          .group("coordination.k8s.io").resource("leases").namespace({{ $namespace }}).check("create").allowed()
       messageExpression: >-
         "the service account " + request.namespace + "/" + {{ $account }} +
-        " may not create Leases in the namespace {{ $s.store.kubernetes.leaseNamespace }}, so it cannot acquire locks; add " + request.namespace +
+        " may not create Leases in the namespace " + {{ $namespace }} + ", so it cannot acquire locks; add " + request.namespace +
         " to the chart value {{ ternary "store" (print "stores." $name) (eq $name "default") }}.kubernetes.namespaces"
     {{- end }}
+    {{- end }}
+    {{- if .Values.injector.enabled }}
+    {{- $places := dict }}
+    {{- range $name, $s := include "locksidecar.stores" . | fromYaml }}{{ $_ := set $places $name (include "locksidecar.place" $s) }}{{ end }}
+    # The settings of a workload's own sidecar may be in a ConfigMap, so the policy cannot compare them.
+    - expression: variables.had_sidecar == variables.has_sidecar || !variables.had_sidecar && !variables.was_injected
+      messageExpression: >-
+        "this change switches between the workload's own sidecar and the injected one, which keeps its locks in " +
+        ({{ toJson $places }}[variables.store[1]] + ", with the key prefix '" + variables.key_prefix[1] + "'").replace("$(POD_NAMESPACE)", request.namespace) +
+        ". If the workload's own sidecar keeps them elsewhere, an old and a new pod can hold the same lock; see docs/deploy/kustomize.md#move-to-the-chart"
     {{- end }}
     - expression: variables.label == "" || variables.label.matches({{ include "locksidecar.storeIDPattern" . }})
       messageExpression: >-

@@ -27,7 +27,7 @@ patch: |
                 defaultMode: 292
                 sources:
                 - serviceAccountToken:
-                    expirationSeconds: 3600
+                    expirationSeconds: 3607
                     path: token
                 - configMap:
                     items:
@@ -67,7 +67,7 @@ patch: |
             defaultMode: 292
             sources:
             - serviceAccountToken:
-                expirationSeconds: 3600
+                expirationSeconds: 3607
                 path: token
             - configMap:
                 items:

@@ -6,7 +6,7 @@
 
 {{- define "locksidecar.leasePolicy" }}
 {{- $s := include "locksidecar._settings" . | fromYaml }}
-{{- include "locksidecar._leasePolicy" (dict "settings" $s "name" (print .Release.Namespace "." .Release.Name "-locksidecar") "labels" dict) }}
+{{- include "locksidecar._leasePolicies" (dict "settings" $s "name" (print .Release.Namespace "." .Release.Name "-locksidecar") "labels" dict) }}
 {{- end }}
 
 {{/* The RBAC subjects that the values name. */}}
@@ -19,15 +19,34 @@
 {{- end }}
 {{- end }}
 
+{{- define "locksidecar._subjectNamespace" }}{{ .namespace | default (trimPrefix "system:serviceaccounts:" .name) }}{{ end }}
+
+{{/* Not empty if the Leases of each pod are in its own namespace. */}}
+{{- define "locksidecar._leasesPerNamespace" -}}
+{{- if and (eq .store.type "kubernetes") (eq .store.kubernetes.leaseNamespace "$(POD_NAMESPACE)") }}true{{ end -}}
+{{- end }}
+
+{{/* The subjects that get permissions, by the namespace of their Leases. */}}
+{{- define "locksidecar._subjectsByNamespace" -}}
+{{- $result := dict -}}
+{{- if and (eq .store.type "kubernetes") .store.kubernetes.createRBAC -}}
+{{- range include "locksidecar._subjects" . | fromYamlArray -}}
+{{- $own := include "locksidecar._subjectNamespace" . -}}
+{{- $namespace := replace "$(POD_NAMESPACE)" $own $.store.kubernetes.leaseNamespace -}}
+{{- $_ := set $result $namespace (append (get $result $namespace | default list) .) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $result -}}
+{{- end }}
+
 {{- define "locksidecar._leaseRules" -}}
 - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update, patch, delete]}
 {{- end }}
 
-{{/* A Role and a RoleBinding with .name and .labels, for the store in .settings. */}}
+{{/* A Role and a RoleBinding with .name and .labels, in each namespace that has Leases of the store in .settings. */}}
 {{- define "locksidecar._rbac" }}
-{{- $store := .settings.store }}
-{{- if and (eq $store.type "kubernetes") $store.kubernetes.createRBAC }}
-{{- $metadata := dict "name" .name "namespace" $store.kubernetes.leaseNamespace "labels" .labels }}
+{{- range $namespace, $subjects := include "locksidecar._subjectsByNamespace" .settings | fromJson }}
+{{- $metadata := dict "name" $.name "namespace" $namespace "labels" $.labels }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -38,23 +57,39 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{ toJson $metadata }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .name | quote }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $.name | quote }}}
 subjects:
-  {{- include "locksidecar._subjects" .settings | trim | nindent 2 }}
+  {{- toYaml $subjects | nindent 2 }}
 {{- end }}
 {{- end }}
 
 {{/*
-RBAC cannot match a name's prefix, so the Role covers all Leases of its namespace. This
-policy limits its subjects to locks. It has the same arguments as locksidecar._rbac.
+RBAC cannot match a name's prefix, so a Role covers all Leases of its namespace. These
+policies limit its subjects to locks. The arguments are those of locksidecar._rbac.
+
+With Leases per namespace, they apply only to accounts that are named individually. A policy
+for a whole namespace would deny the leader election of every other program that runs there.
 */}}
-{{- define "locksidecar._leasePolicy" }}
-{{- $store := .settings.store }}
-{{- if and (eq $store.type "kubernetes") $store.kubernetes.createRBAC }}
+{{- define "locksidecar._leasePolicies" }}
+{{- $perNamespace := include "locksidecar._leasesPerNamespace" .settings }}
+{{- range $namespace, $subjects := include "locksidecar._subjectsByNamespace" .settings | fromJson }}
 {{- $accounts := list }}
-{{- range include "locksidecar._subjects" .settings | fromYamlArray }}
-{{- $accounts = append $accounts (ternary .name (printf "system:serviceaccount:%v:%s" .namespace .name) (eq .kind "Group")) }}
+{{- range $subjects }}
+{{- if eq .kind "ServiceAccount" }}
+{{- $accounts = append $accounts (printf "system:serviceaccount:%s:%s" .namespace .name) }}
+{{- else if not $perNamespace }}
+{{- $accounts = append $accounts .name }}
 {{- end }}
+{{- end }}
+{{- if $accounts }}
+{{- $name := ternary $.name (print $.name "." $namespace) (not $perNamespace) }}
+{{- include "locksidecar._leasePolicy" (dict "settings" $.settings "name" $name "labels" $.labels "namespace" $namespace "accounts" $accounts) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A policy and its binding, which limit the users and groups in .accounts to the locks in .namespace. */}}
+{{- define "locksidecar._leasePolicy" }}
 {{- $keyPrefix := dig "LOCKSIDECAR_KEY_PREFIX" .settings.locks.keyPrefix .settings.extraEnv }}
 {{- $namePrefix := splitList "$(" $keyPrefix | first | replace ":" "-" }}
 ---
@@ -65,14 +100,14 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     matchPolicy: Equivalent
-    namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ $store.kubernetes.leaseNamespace | quote }}}}
+    namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ .namespace | quote }}}}
     objectSelector: {}
     resourceRules: [{apiGroups: [coordination.k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [leases], scope: Namespaced}]
   variables:
     - name: accounts
-      expression: {{ toJson $accounts | squote }}
+      expression: {{ toJson .accounts | squote }}
     - name: other_leases
-      expression: {{ toJson $store.kubernetes.otherLeases | squote }}
+      expression: {{ toJson .settings.store.kubernetes.otherLeases | squote }}
     - name: is_subject
       expression: request.userInfo.username in variables.accounts || request.userInfo.?groups.orValue([]).exists(g, g in variables.accounts)
     # The stored Lease decides, so that adding the label to another program's Lease does not help.
@@ -95,5 +130,4 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata: {name: {{ .name | quote }}, labels: {{ toJson .labels }}}
 spec: {policyName: {{ .name | quote }}, validationActions: [Deny]}
-{{- end }}
 {{- end }}

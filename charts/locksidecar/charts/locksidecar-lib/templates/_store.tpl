@@ -9,6 +9,7 @@ Returns .values with a complete .store, in which only the selected store has set
   "kubernetes" (dict "namespaces" list "serviceAccounts" list "leaseNamespace" "" "otherLeases" list "createRBAC" true)
   "postgres" (dict "existingSecret" "" "urlKey" "url" "passwordKey" "" "listenURLKey" "" "tlsSecret" "" "schema" ""))
   (deepCopy (.values.store | default dict)) -}}
+{{- $defaultLeaseNamespace := not $store.kubernetes.leaseNamespace -}}
 {{- $_ := set $store.kubernetes "leaseNamespace" ($store.kubernetes.leaseNamespace | default .namespace) -}}
 {{- $redis := deepCopy .values.redis -}}
 {{- if eq $store.type "etcd" -}}
@@ -17,5 +18,5 @@ Returns .values with a complete .store, in which only the selected store has set
 {{- $redis = dict "mode" "" "addresses" list "existingSecret" "" "sentinel" dict "tls" (dict "enabled" false "existingSecret" "") -}}
 {{- end -}}
 {{- $extraEnv := .values.extraEnv | default dict -}}
-{{- merge (dict "store" $store "redis" $redis "extraEnv" $extraEnv "releaseNamespace" .namespace) (omit .values "store" "redis" "extraEnv") | toYaml -}}
+{{- merge (dict "store" $store "redis" $redis "extraEnv" $extraEnv "releaseNamespace" .namespace "defaultLeaseNamespace" $defaultLeaseNamespace) (omit .values "store" "redis" "extraEnv") | toYaml -}}
 {{- end }}
