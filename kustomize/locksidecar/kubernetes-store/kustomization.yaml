@@ -6,3 +6,5 @@ resources:
   - role.yaml
 transformers:
   - add-token.yaml
+  - choose-binding-name.yaml
+  - rename-binding.yaml
