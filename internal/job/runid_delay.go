@@ -23,7 +23,7 @@ const (
 	zoneOffsetStep = 30 * time.Minute
 )
 
-const zoneAdvice = "start it with the scheduler's zone, as in CRON_TZ=Europe/Berlin"
+const zoneAdvice = "put the scheduler's zone before the expression, as in CRON_TZ=Europe/Berlin"
 
 // tickOfStart returns the latest tick, or the next one if that is imminent.
 func tickOfStart(schedule *cron.Schedule, began time.Time) time.Time {

@@ -56,7 +56,10 @@ func (x *execution) skipDoneRun(done *cli.Problem) error {
 
 // describeSkip returns one line, which ends with a command that can be pasted.
 func (x *execution) describeSkip(done *cli.Problem, doubts []string) string {
-	parts := []string{fmt.Sprintf("skipped, because %s has already succeeded: %s", x.runID, describeConflict(done))}
+	record := *done
+	record.QueueLength = nil // it counts this start
+
+	parts := []string{fmt.Sprintf("skipped, because %s has already succeeded: %s", x.runID, describeConflict(&record))}
 	parts = append(parts, doubts...)
 	parts = append(parts, x.rerunAdvice())
 	return strings.Join(parts, "; ")
