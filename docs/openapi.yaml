@@ -1030,6 +1030,205 @@ paths:
             text/plain:
               schema: {$ref: '#/components/schemas/ShellLines'}
               examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+  /last-success/{key}:
+    parameters:
+      - $ref: '#/components/parameters/Key'
+    get:
+      operationId: getLastSuccess
+      summary: Get the last success of a job
+      description: The cost does not depend on the size of the store.
+      tags: [locks]
+      responses:
+        '200':
+          description: The last success, which is null if none is recorded
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/JobStatus'}
+              examples:
+                report:
+                  value:
+                    last_success: {id: '2026-11-29T21:00:00Z', at: '2026-11-29T21:12:07.728Z', age_ms: 61250, host: shop/report-x7k2p}
+        '400':
+          description: The request is invalid; see `detail` and `parameter`
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 400}
+                      code: {enum: [invalid_parameter, invalid_key, invalid_body]}
+              examples:
+                invalid_parameter:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#invalid_parameter',
+                     title: 'invalid parameter', status: 400, code: invalid_parameter}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '414': {$ref: '#/components/responses/KeyTooLong'}
+        '415': {$ref: '#/components/responses/MediaType'}
+        '422':
+          description: The store has a foreign value in place of the job's last success
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 422}
+                      code: {enum: [key_conflict]}
+              examples:
+                key_conflict:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#key_conflict',
+                     title: 'the store has a value at this key that is not a lock', status: 422, code: key_conflict}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+        '500': {$ref: '#/components/responses/Fault'}
+        '503':
+          description: The store has failed, or the API token file is unreadable
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+            Retry-After: {$ref: '#/components/headers/RetryAfter'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 503}
+                      code: {enum: [store_unavailable, store_busy, store_auth_failed, store_write_refused, no_quorum, token_unavailable]}
+              examples:
+                store_unavailable:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#store_unavailable',
+                     title: 'the store is unavailable', status: 503, code: store_unavailable}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+    head:
+      operationId: headLastSuccess
+      summary: Same as GET, without the body
+      tags: [locks]
+      responses:
+        '200': {$ref: '#/components/responses/Head'}
+        '4XX': {$ref: '#/components/responses/Head'}
+        '5XX': {$ref: '#/components/responses/Head'}
+    post:
+      operationId: recordLastSuccess
+      summary: Record the last success of a job
+      description: >-
+        `locksidecar exec` sends this after it has stored the run's done record, and before it releases the job's key.
+        The request is idempotent.
+      tags: [locks]
+      parameters:
+        - name: id
+          in: query
+          description: The ID of the run. It is required, in the query string or in the body.
+          schema: {type: string, minLength: 1}
+        - name: fencing_token
+          in: query
+          description: The fencing token of the run's grant of the job's key, which orders the runs. It is required too.
+          schema: {$ref: '#/components/schemas/FencingToken'}
+        - name: keep
+          in: query
+          description: The `keep` of the run's done record. The success is kept 32 days longer.
+          schema: {$ref: '#/components/schemas/Duration'}
+        - name: signal
+          in: query
+          description: A signal that the job received before it succeeded.
+          schema: {$ref: '#/components/schemas/Signal'}
+      responses:
+        '204':
+          description: The store has this success, or that of a run with a higher fencing token
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+        '400':
+          description: The request is invalid; see `detail` and `parameter`
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 400}
+                      code: {enum: [invalid_parameter, invalid_key, invalid_id, invalid_fencing_token, invalid_keep, invalid_body]}
+              examples:
+                invalid_parameter:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#invalid_parameter',
+                     title: 'invalid parameter', status: 400, code: invalid_parameter}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '414': {$ref: '#/components/responses/KeyTooLong'}
+        '415': {$ref: '#/components/responses/MediaType'}
+        '422':
+          description: The store has a foreign value in place of the job's last success
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 422}
+                      code: {enum: [key_conflict]}
+              examples:
+                key_conflict:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#key_conflict',
+                     title: 'the store has a value at this key that is not a lock', status: 422, code: key_conflict}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
+        '500': {$ref: '#/components/responses/Fault'}
+        '503':
+          description: The store has failed, or the API token file is unreadable
+          headers:
+            Cache-Control: {$ref: '#/components/headers/NoStore'}
+            X-Content-Type-Options: {$ref: '#/components/headers/NoSniff'}
+            Retry-After: {$ref: '#/components/headers/RetryAfter'}
+          content:
+            application/problem+json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Problem'
+                  - properties:
+                      status: {const: 503}
+                      code: {enum: [store_unavailable, store_busy, store_auth_failed, store_write_refused, store_recovering, not_replicated, store_error, no_quorum, token_unavailable]}
+              examples:
+                store_unavailable:
+                  value:
+                    {type: 'https://github.com/locksidecar/locksidecar/blob/main/docs/problems.md#store_unavailable',
+                     title: 'the store is unavailable', status: 503, code: store_unavailable}
+            text/plain:
+              schema: {$ref: '#/components/schemas/ShellLines'}
+              examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
   /holders/{key}:
     parameters:
       - $ref: '#/components/parameters/Key'
@@ -2592,6 +2791,23 @@ components:
           items: {$ref: '#/components/schemas/KeyHolder'}
         transaction: {description: An open transaction keeps the `free` key unavailable, $ref: '#/components/schemas/Transaction'}
         refusal: {description: Why the state is `unknown` or the store refuses the `free` key, $ref: '#/components/schemas/Refusal'}
+    Signal: {type: string, pattern: '^SIG[A-Z0-9]{1,12}$'}
+    JobStatus:
+      type: object
+      additionalProperties: false
+      required: [last_success]
+      properties:
+        last_success: {oneOf: [{$ref: '#/components/schemas/Success'}, {type: 'null'}]}
+    Success:
+      type: object
+      additionalProperties: false
+      required: [id, at, age_ms, host]
+      properties:
+        id: {description: The ID of the run, type: string}
+        at: {$ref: '#/components/schemas/Instant'}
+        age_ms: {description: The time since it was recorded; negative after a clock has stepped back, type: integer}
+        host: {description: The name of the sidecar that recorded it, type: string}
+        signal: {$ref: '#/components/schemas/Signal'}
     KeyHolder:
       type: object
       additionalProperties: false
@@ -2622,6 +2838,9 @@ components:
       required: [held_here]
       properties:
         held_here: {description: Whether the holder uses this sidecar, type: boolean}
+        other_namespace:
+          description: Only for `done`. The Kubernetes namespace of the run, if this sidecar is in another.
+          type: string
       unevaluatedProperties: false
     NotHeldProblem:
       allOf:

@@ -13,8 +13,8 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
-// latestRunScanTime bounds the scan of the store for a key's done records.
-const latestRunScanTime = 3 * time.Second
+// latestRunTimeout bounds the search for a key's done records.
+const latestRunTimeout = 3 * time.Second
 
 func addIDFlag(cmd *cobra.Command) {
 	cmd.Flags().String("id", "", "Act on the run with this `ID`, whose key is KEY@ID")
@@ -33,48 +33,47 @@ func keyWithID(cmd *cobra.Command, key string) (string, error) {
 	return string(run), nil
 }
 
-// latestRunTable describes the key's latest successful run. It is empty if none was found.
+// latestRunTable describes the key's latest done record, for runs that leave no last success. It
+// reads only the first page of the store, and is empty if that proves that there is no record.
 func latestRunTable(ctx context.Context, sidecar *cli.Client, key store.Key) cli.Table {
+	const unfinished = "the scan of the store did not finish; locksidecar ls --done lists all runs"
+
 	latest, complete := findLatestRun(ctx, sidecar, key)
-	if latest == nil {
+	if latest == nil && complete {
 		return nil
+	}
+	if latest == nil {
+		return cli.Table{{"latest run", "unknown: " + unfinished}}
 	}
 
 	_, id, _ := latest.Key.SplitRun()
-	label := "latest run"
-	if !complete {
-		label = "latest run found" // the scan did not finish
-	}
-
-	t := cli.Table{{label, cli.Printable(id)}}
+	t := cli.Table{{"latest run", cli.Printable(id)}}
 	t.Add("run by", cli.Printable(latest.Holder.Pod))
 	t.Add("run began", latest.Holder.Since.Format(time.RFC3339))
 	t.Add("run note", cli.Printable(latest.Holder.Note))
+	if !complete {
+		t.Add("later runs", "unknown: "+unfinished)
+	}
 	return t
 }
 
 // findLatestRun returns the key's done record whose run began last, or nil.
 func findLatestRun(ctx context.Context, sidecar *cli.Client, key store.Key) (latest *api.StoredLock, complete bool) {
-	ctx, cancel := context.WithTimeout(ctx, latestRunScanTime)
+	ctx, cancel := context.WithTimeout(ctx, latestRunTimeout)
 	defer cancel()
 
-	complete = true
-	for cursor := api.FirstCursor; cursor != ""; {
-		var page api.LockPage
-		params := url.Values{"all": {"true"}, "cursor": {cursor}, "prefix": {key.RunPrefix()}}
-		if _, err := sidecar.Call(ctx, http.MethodGet, "/locks", params, &page); err != nil {
-			return latest, false
-		}
-
-		for _, lock := range page.Locks {
-			if isRunOf(key, lock) && (latest == nil || lock.Holder.Since.After(latest.Holder.Since.Time)) {
-				latest = &lock
-			}
-		}
-		complete = complete && page.Complete
-		cursor = page.NextCursor
+	var page api.LockPage
+	params := url.Values{"all": {"true"}, "cursor": {api.FirstCursor}, "prefix": {key.RunPrefix()}}
+	if _, err := sidecar.Call(ctx, http.MethodGet, "/locks", params, &page); err != nil {
+		return nil, false
 	}
-	return latest, complete
+
+	for _, lock := range page.Locks {
+		if isRunOf(key, lock) && (latest == nil || lock.Holder.Since.After(latest.Holder.Since.Time)) {
+			latest = &lock
+		}
+	}
+	return latest, page.Complete && page.NextCursor == ""
 }
 
 // isRunOf reports whether lock is a done record of the key, with a known start.

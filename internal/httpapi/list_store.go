@@ -52,7 +52,7 @@ func (h *handler) listPage(w http.ResponseWriter, r *http.Request, cursor, prefi
 	found, scanErr := h.Locks.Scan(r.Context(), cursor, func(keys int) bool {
 		return keys >= pageKeys || time.Since(start) >= pageScanTime
 	})
-	stored, err := h.Locks.InspectAll(r.Context(), withPrefix(found.Keys, prefix))
+	stored, err := h.Locks.InspectAll(r.Context(), withPrefix(found.Keys, prefix), found.MinHolds)
 	err = cmp.Or(scanErr, err)
 	if err != nil && len(stored) == 0 && found.Next == "" {
 		return scanProblem(err)
@@ -71,8 +71,8 @@ func (h *handler) listPage(w http.ResponseWriter, r *http.Request, cursor, prefi
 	return respond(w, r, http.StatusOK, page)
 }
 
-// listAll lists the locks of all sidecars in one response, sorted by key. Only the keys
-// are in memory together. If time or memory runs out, or the store fails after some locks
+// listAll lists the locks of all sidecars in one response, sorted by key. Only the scan's
+// result is in memory as a whole. If time or memory runs out, or the store fails after some locks
 // were read, the response has those and "complete": false.
 func (h *handler) listAll(w http.ResponseWriter, r *http.Request, prefix string) error {
 	ctx, cancel := context.WithTimeout(r.Context(), listAllTimeout)
@@ -86,7 +86,7 @@ func (h *handler) listAll(w http.ResponseWriter, r *http.Request, prefix string)
 	found.Keys = withPrefix(found.Keys, prefix)
 	list := newListWriter(w)
 	for keys := range slices.Chunk(found.Keys, store.ScanSize) {
-		stored, err := h.Locks.InspectAll(ctx, keys)
+		stored, err := h.Locks.InspectAll(ctx, keys, found.MinHolds)
 		for _, lock := range stored {
 			list.add(wireStoredLock(lock))
 		}

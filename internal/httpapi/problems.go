@@ -31,6 +31,8 @@ type problem struct {
 	*api.Loss
 	FreeWithinMS *int64 `json:"free_within_ms,omitempty"`
 
+	OtherNamespace string `json:"other_namespace,omitempty"` // of a done record
+
 	successor *api.Holder // the current holder of a lost lock, or of another worker's
 }
 
@@ -127,6 +129,9 @@ func (h *handler) writeProblem(w http.ResponseWriter, r *http.Request, err error
 	p := problemOf(err)
 	if reason := storeReason(err); reason != "" && h.Advise != nil {
 		p.Detail = h.Advise(p.Detail, reason)
+	}
+	if p.Code == "done" && p.LockInfo != nil {
+		p.OtherNamespace = h.otherNamespace(p.Holder)
 	}
 	if p.Status >= http.StatusInternalServerError {
 		key, _ := requestKey(r)

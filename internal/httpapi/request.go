@@ -58,6 +58,9 @@ func requestKey(r *http.Request) (store.Key, error) {
 		name, ok = strings.CutPrefix(r.URL.Path, donePath)
 	}
 	if !ok {
+		name, ok = strings.CutPrefix(r.URL.Path, api.LastSuccessPath)
+	}
+	if !ok {
 		return "", nil
 	}
 
@@ -76,7 +79,7 @@ func requestKey(r *http.Request) (store.Key, error) {
 // URLs. Many clients resolve dot segments, and would acquire another lock for the same text.
 func checkSlashes(path string) error {
 	segments := strings.Split(path, "/")
-	segments = segments[min(2, len(segments)):] // after /locks/, /holders/ or /done/
+	segments = segments[min(2, len(segments)):] // after the route, such as /locks/
 	for i, segment := range segments {
 		segment, _ = url.PathUnescape(segment)
 		switch {

@@ -3,6 +3,7 @@ package locker
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,9 @@ import (
 
 // listConcurrency is the number of Inspect requests that InspectAll has in flight.
 const listConcurrency = 64
+
+// maxScannedMinHolds bounds the memory of a scan that is not divided into pages.
+const maxScannedMinHolds = 10_000
 
 // Inspect reads the state of a lock from the store. For a free key, Refusal also reports
 // that this sidecar refuses new locks.
@@ -50,7 +54,7 @@ type StoredLock struct {
 // store's scan ends, or enough returns true for the number of keys so far. The keys are
 // sorted and distinct. On error, some are missing.
 func (l *Locker) Scan(ctx context.Context, cursor string, enough func(keys int) bool) (store.KeyPage, error) {
-	found := store.KeyPage{Next: cursor}
+	found := store.KeyPage{Next: cursor, MinHolds: make(map[store.Key]store.LockInfo)}
 	var failure error
 	for {
 		requestCtx, cancel := context.WithTimeout(ctx, l.cfg.StoreTimeout)
@@ -63,6 +67,9 @@ func (l *Locker) Scan(ctx context.Context, cursor string, enough func(keys int) 
 			// The key may be a slice of a much longer name in the store.
 			found.Keys = append(found.Keys, store.Key(strings.Clone(string(key))))
 		}
+		if len(found.MinHolds) < maxScannedMinHolds {
+			maps.Copy(found.MinHolds, page.MinHolds)
+		}
 		if found.Next == "" || enough(len(found.Keys)) {
 			break
 		}
@@ -74,16 +81,19 @@ func (l *Locker) Scan(ctx context.Context, cursor string, enough func(keys int) 
 }
 
 // InspectAll returns the state of those keys that are locked, in the given order. On
-// error, it also returns those that it could read.
-func (l *Locker) InspectAll(ctx context.Context, keys []store.Key) ([]StoredLock, error) {
+// error, it also returns those that it could read. It does not read the keys in known.
+func (l *Locker) InspectAll(ctx context.Context, keys []store.Key, known map[store.Key]store.LockInfo) ([]StoredLock, error) {
 	locks := make([]StoredLock, len(keys))
 	var errs [listConcurrency]error
 	var workers sync.WaitGroup
 	for worker := range min(listConcurrency, len(keys)) {
 		workers.Go(func() {
 			for i := worker; i < len(keys) && errs[worker] == nil; i += listConcurrency {
-				locks[i].Key = keys[i]
-				locks[i].LockInfo, errs[worker] = l.Inspect(ctx, keys[i])
+				info, ok := known[keys[i]]
+				if !ok {
+					info, errs[worker] = l.Inspect(ctx, keys[i])
+				}
+				locks[i] = StoredLock{Key: keys[i], LockInfo: info}
 			}
 		})
 	}

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 )
@@ -24,6 +25,10 @@ type HolderReader interface {
 	// rely on those calls to know that the key is still watched.
 	Watch(ctx context.Context, key Key, changed func())
 }
+
+// ErrMissingVotes is the cause of an [Error] if a majority of the servers has responded, but the
+// result depends on the others.
+var ErrMissingVotes = errors.New("too few votes were confirmed")
 
 // WatchPollInterval is the longest time between two reads of a watched key.
 const WatchPollInterval = time.Second

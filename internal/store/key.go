@@ -44,9 +44,13 @@ func ParseKey(s string) (Key, error) {
 const encodedKeyPrefix = "#key:"
 
 // Stored returns the key's name in a store. It has no whitespace, which separates the fields
-// of messages, and no braces, which Redis Cluster reads as a hash tag. It never equals the
-// name of an auxiliary key, all of which start with '#'. Most keys are their own stored name.
+// of messages, and no braces, which Redis Cluster reads as a hash tag. A lock's name never
+// equals that of an auxiliary key, all of which start with '#'. Most keys are their own stored name.
 func (k Key) Stored() string {
+	if name, job, ok := k.splitSuccessKey(); ok {
+		return "#" + name + job.Stored()
+	}
+
 	name := string(k)
 	if !strings.HasPrefix(name, "#") && !strings.ContainsFunc(name, needsEncoding) {
 		return name

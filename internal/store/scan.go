@@ -13,4 +13,9 @@ var ErrInvalidCursor = errors.New("the cursor is not valid for this store")
 type KeyPage struct {
 	Keys []Key  // unordered; may be empty even if more pages follow
 	Next string // the cursor of the next page; empty after the last one
+
+	// MinHolds has the state of those Keys in which the scan has found only a minimum hold,
+	// which may have ended. They need no Inspect. A store whose scan reads only names leaves
+	// it empty.
+	MinHolds map[Key]LockInfo
 }

@@ -73,6 +73,9 @@ type ClaimSpec struct {
 	Limit Limit
 	PID   int // of the client's process, shown to other clients; 0 if unknown
 
+	// Holder replaces the store's own label in the claim's token. It is usually empty.
+	Holder string
+
 	// Token adopts an existing claim, such as one of a previous process, in order to
 	// renew or release it. Fence is that claim's fencing token, if it is known. Release
 	// works without knowing its Limit.

@@ -54,6 +54,7 @@ func (t *test) fixture(processes int) storetest.Fixture {
 
 func scanCases(t *test) {
 	t.run("a scan is paged", func(t *test) { storetest.ScanIsPaged(t.T, t.open(process{unlimited: true}), 160) })
+	t.run("a scan describes minimum holds", func(t *test) { storetest.ScanDescribesMinHolds(t.T, t.open(process{unlimited: true})) })
 
 	t.run("a cursor that the server did not issue is invalid", func(t *test) {
 		if _, err := t.open(process{}).Scan(t.context(), "made up"); !errors.Is(err, store.ErrInvalidCursor) {

@@ -10,3 +10,7 @@ import (
 func TestScanIsPaged(t *testing.T) {
 	storetest.ScanIsPaged(t, open(t, Config{}, startSingle(t)), store.ScanSize+50)
 }
+
+func TestScanDescribesMinHolds(t *testing.T) {
+	storetest.ScanDescribesMinHolds(t, open(t, Config{KeyPrefix: "lock:"}, startSingle(t)))
+}

@@ -23,7 +23,7 @@ func (s *Store) keysFrom(first store.Key) (keys []store.Key) {
 	defer s.server.mu.Unlock()
 
 	for key, l := range s.server.locks {
-		if key >= first && len(l.holders) > 0 {
+		if key >= first && len(l.holders) > 0 && !key.IsSuccessKey() {
 			keys = append(keys, key)
 		}
 	}

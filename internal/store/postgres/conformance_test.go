@@ -40,4 +40,8 @@ func runConformance(t *testing.T, newConfig func() Config) {
 		t.Parallel()
 		storetest.ScanIsPaged(t, open(t, newConfig()).Store, store.ScanSize+50)
 	})
+	t.Run("a scan describes minimum holds", func(t *testing.T) {
+		t.Parallel()
+		storetest.ScanDescribesMinHolds(t, open(t, newConfig()).Store)
+	})
 }

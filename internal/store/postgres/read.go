@@ -60,7 +60,7 @@ func (b *backend) Load(ctx context.Context, key store.Key) (record.Snapshot, err
 
 // List implements [record.Backend]. A cursor is the last key of the previous page.
 func (b *backend) List(ctx context.Context, cursor string) (page []record.Snapshot, next string, err error) {
-	if _, err := store.ParseKey(cursor); err != nil && cursor != "" {
+	if _, err := store.ParseKey(cursor); err != nil && cursor != "" && !store.Key(cursor).IsSuccessKey() {
 		return nil, "", store.ErrInvalidCursor
 	}
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/base/clock"
+	"github.com/locksidecar/locksidecar/internal/store"
 )
 
 const (
@@ -46,7 +47,11 @@ func (r *minHoldRate) add(now clock.Instant, length time.Duration, budget int) (
 }
 
 // countMinHold warns if the process's done records would exceed Limits.DoneRecords.
-func (s *Store) countMinHold(length time.Duration) {
+func (s *Store) countMinHold(key store.Key, length time.Duration) {
+	if key.IsSuccessKey() {
+		return // it replaces an earlier one
+	}
+
 	budget := s.cfg.Limits.DoneRecords
 	if budget > 0 && s.minHolds.add(s.cfg.Now(), length, budget) {
 		s.cfg.Log.Warn("done records will exceed the store's budget; shorten keep, or use another store",

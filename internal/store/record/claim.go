@@ -120,7 +120,7 @@ func (c *claim) Release(ctx context.Context, minHold time.Duration) (store.Relea
 		return st.release(token, minHold, minFence)
 	})
 	if err == nil && minHold > 0 {
-		c.s.countMinHold(minHold)
+		c.s.countMinHold(c.spec.Key, minHold)
 	}
 	return result, lostIfUnreadable(err)
 }

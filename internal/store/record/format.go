@@ -71,7 +71,7 @@ func (r *Record) Validate() error {
 }
 
 func (r *Record) invalidPart() string {
-	if _, err := store.ParseKey(string(r.Key)); err != nil {
+	if _, err := store.ParseKey(string(r.Key)); err != nil && !r.Key.IsSuccessKey() {
 		return "key"
 	}
 	if r.Fence < 0 || r.Fence > store.MaxFence {

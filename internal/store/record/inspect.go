@@ -114,3 +114,34 @@ func (s *Store) occupiedKeys(ctx context.Context, records []Snapshot) ([]store.K
 	}
 	return occupied, err
 }
+
+// describeMinHolds returns the state of the listed records that have only a minimum hold. It
+// reads one of them again, because a list has no reading of the store's clock.
+func (s *Store) describeMinHolds(ctx context.Context, records []Snapshot) map[store.Key]store.LockInfo {
+	first := slices.IndexFunc(records, hasOnlyMinHold)
+	if first < 0 {
+		return nil
+	}
+	if _, err := s.Inspect(ctx, records[first].Key); err != nil {
+		return nil // the caller inspects the keys, and reports the error
+	}
+	reading, _ := s.clock.read()
+	now := s.presentAt(s.cfg.Now(), reading)
+
+	infos := make(map[store.Key]store.LockInfo)
+	for _, r := range records {
+		switch {
+		case !hasOnlyMinHold(r):
+		case now.left(r.Holders[0].Until) == 0:
+			infos[r.Key] = store.LockInfo{State: store.LockFree}
+		default:
+			st := step{Record: &r.Record, time: now}
+			infos[r.Key] = st.info()
+		}
+	}
+	return infos
+}
+
+func hasOnlyMinHold(r Snapshot) bool {
+	return len(r.Holders) == 1 && r.Holders[0].Ended == store.LockMinHold && len(r.Former) == 0 && len(r.Queue) == 0
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -95,8 +96,9 @@ func (s *Store) Scan(ctx context.Context, cursor string) (store.KeyPage, error) 
 	records, next, err := s.cfg.Backend.List(ctx, cursor)
 	s.noteFailure(err)
 
+	records = slices.DeleteFunc(records, func(r Snapshot) bool { return r.Key.IsSuccessKey() })
 	keys, guardsErr := s.occupiedKeys(ctx, records)
-	return store.KeyPage{Keys: keys, Next: next}, cmp.Or(err, guardsErr)
+	return store.KeyPage{Keys: keys, Next: next, MinHolds: s.describeMinHolds(ctx, records)}, cmp.Or(err, guardsErr)
 }
 
 // Ping implements [store.Store].

@@ -16,7 +16,7 @@ var (
 // Errors of an acquire that is neither granted nor refused.
 var (
 	errSplit        = &store.Error{Reason: store.ReasonNoQuorum, Certain: true, Err: errors.New("votes are split")}
-	errMissingVotes = &store.Error{Reason: store.ReasonNoQuorum, Certain: true, Err: errors.New("too few votes were confirmed")}
+	errMissingVotes = &store.Error{Reason: store.ReasonNoQuorum, Certain: true, Err: store.ErrMissingVotes}
 )
 
 // errStillWaiting replaces those errors for a waiter. It is not certain, so the caller repeats

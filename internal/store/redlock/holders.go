@@ -59,6 +59,10 @@ func (s *Store) Holders(ctx context.Context, key store.Key) ([]store.Grant, erro
 // merge describes a grant by its copies on at least a majority of the nodes.
 func (s *Store) merge(copies []store.Grant) store.Grant {
 	merged := copies[0]
+	if merged.State == store.LockMinHold {
+		// A holder's tombstones are all equal, so a node that missed a release has an earlier one.
+		merged = slices.MaxFunc(copies, func(a, b store.Grant) int { return cmp.Compare(a.Fence, b.Fence) })
+	}
 	merged.Token = claimToken(merged.Token)
 
 	var fences []store.Fence

@@ -2,8 +2,10 @@ package storetest
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
@@ -11,6 +13,24 @@ import (
 
 // keyCases cover keys that need escaping.
 var keyCases = []testCase{
+	{"a scan omits the keys of a last success", func(t *test) {
+		const keep = 400 * 24 * time.Hour
+		longest := store.Key(strings.Repeat("{", store.MaxKeyBytes))
+		successKey := longest.SuccessKeys()[0]
+
+		holder := t.claim(0, store.ClaimSpec{Key: successKey, Holder: "other"})
+		t.wantGranted(holder)
+		t.release(holder, keep, nil)
+
+		got := t.inspect(successKey)
+		if got.Holder == nil || got.Holder.Pod != "other" || got.Holder.Note != note || (keep-got.ExpiresIn).Abs() > longTTL {
+			t.Errorf("Inspect = %+v with the holder %+v, want the claim's holder and note for %v", got, got.Holder, keep)
+		}
+		if keys, _ := ScanAll(t, t.Stores[1]); len(keys) > 0 {
+			t.Errorf("the scan returned %q, want no keys", keys)
+		}
+	}},
+
 	{"a waiter for an unusual key is notified", func(t *test) {
 		const key = "{a} b"
 

@@ -3,9 +3,11 @@ package storetest
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
 )
@@ -56,5 +58,32 @@ func ScanIsPaged(t *testing.T, s store.Store, locks int) {
 
 	if got, pages := ScanAll(t, s); !slices.Equal(got, want) || pages < 2 {
 		t.Errorf("the scan returned %d keys on %d pages, want the %d locked keys on several pages", len(got), pages, locks)
+	}
+}
+
+// ScanDescribesMinHolds checks that the scan of an empty store returns the state of a new minimum
+// hold, and of no other lock.
+func ScanDescribesMinHolds(t *testing.T, s store.Store) {
+	steps := &test{T: t, Fixture: Fixture{Stores: []store.Store{s}}}
+	for _, key := range []store.Key{"job@done", "job@running", "job@awaited"} {
+		holder := steps.claim(0, store.ClaimSpec{Key: key})
+		steps.wantGranted(holder)
+		if key != "job@running" {
+			steps.release(holder, time.Hour, nil)
+		}
+	}
+	steps.wantRefused(steps.claim(0, store.ClaimSpec{Key: "job@awaited", Waits: true}))
+
+	page, err := s.Scan(steps.context(), "")
+	if err != nil || len(page.MinHolds) != 1 {
+		t.Fatalf("Scan = %+v, %v; want one minimum hold", page, err)
+	}
+
+	got, want := page.MinHolds["job@done"], steps.inspect("job@done")
+	if (got.ExpiresIn - want.ExpiresIn).Abs() < longTTL {
+		got.ExpiresIn = want.ExpiresIn
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("the scan describes the minimum hold as %+v, and Inspect as %+v", got, want)
 	}
 }

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"encoding/json"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/api"
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+func TestStatusShowsTheLastSuccess(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	env := "REDIS_ADDRS=" + server.Addr()
+	p := startPod(t, env, "HOLDER=shop/pod-1")
+	client := p.cli()
+	direct := commander{t, []string{env, "HOLDER=backup-host"}, nil}
+
+	client.want(1, "status report --succeeded-within 1h", "no success is recorded")
+	client.want(75, "status report -o json", `"last_success":null`)
+	client.want(0, "exec --id monday report -- true")
+	direct.want(0, "status --direct report --succeeded-within 1h", "monday", "shop/pod-1")
+
+	// None of these replaces the success of tuesday, and status needs no scan to find it.
+	direct.want(0, "exec --direct --id tuesday report -- true")
+	client.want(1, "exec --id wednesday report -- false")
+	client.want(0, "exec --shared --id message report -- true")
+	client.want(0, "break report --id tuesday --yes")
+	server.Do("ACL", "SETUSER", "default", "-scan")
+	client.want(75, "status report", "last success", "tuesday", "backup-host")
+
+	var printed struct {
+		Code string
+		api.JobStatus
+	}
+	output := client.want(75, "status report -o json").Stdout.String()
+	verify.Error(t, json.Unmarshal([]byte(output), &printed), nil)
+	if got := printed.LastSuccess; printed.Code != "not_held" || got == nil || got.ID != "tuesday" || got.At.IsZero() {
+		t.Errorf("status -o json printed %s, want the code not_held, and the ID and time of tuesday", output)
+	}
+
+	client.want(0, "exec --id thursday report -- locksidecar status report", "held", "tuesday")
+	client.want(1, "status report --succeeded-within 1ms", "has not succeeded within 1ms")
+	client.want(75, "status other", "the scan of the store did not finish")
+
+	server.Kill()
+	client.want(69, "status report --succeeded-within 1h", "unavailable")
+	client.want(75, "status report -o json", `"last_success_error"`)
+}
+
+func TestSuccessAfterASignalIsStored(t *testing.T) {
+	t.Parallel()
+	p := startPod(t, "REDIS_MODE=memory")
+
+	job := p.cli().startJob("exec", "--id", "1", "--note", "nightly")
+	job.Signal(syscall.SIGTERM)
+	job.WantExit(0)
+
+	p.cli().want(75, "status k", "succeeded after", "SIGTERM")
+	p.cli().want(75, "status k --id 1", "after SIGTERM; nightly")
+}
+
+func TestSucceededWithinRejectsInvalidInput(t *testing.T) {
+	t.Parallel()
+	client := startPod(t, "REDIS_MODE=memory").cli()
+
+	client.want(exitUsage, "status k --succeeded-within 0", "must be positive")
+	client.want(exitUsage, "status k --succeeded-within=", "succeeded-within")
+	client.want(exitUsage, "status k --succeeded-within 1h --id 1", "succeeded-within")
+	client.want(exitUsage, "status k --succeeded-within 1h -o token", "text and json")
+}
+
+func TestSuccessInTheFutureIsNoProof(t *testing.T) {
+	t.Parallel()
+	err := checkAge(&api.Success{AgeMS: -3_600_000}, 1)
+	if exitCode(err) != exitUnavailable || !strings.Contains(err.Error(), "clocks") {
+		t.Errorf("checkAge = %v, want exit code %d and a hint at the clocks", err, exitUnavailable)
+	}
+}

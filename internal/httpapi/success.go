@@ -1,0 +1,74 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/locksidecar/locksidecar/internal/api"
+	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// getLastSuccess serves GET and HEAD /last-success/{key}.
+func (h *handler) getLastSuccess(w http.ResponseWriter, r *http.Request, in *input) error {
+	if in.err != nil {
+		return in.err
+	}
+
+	stored, err := h.Locks.LastSuccess(r.Context(), in.key)
+	if err != nil {
+		return err
+	}
+
+	var status api.JobStatus
+	if stored != nil {
+		status.LastSuccess = &api.Success{
+			ID:     stored.ID,
+			At:     api.Time{Time: stored.At},
+			AgeMS:  stored.Age().Milliseconds(),
+			Host:   stored.Host,
+			Signal: stored.Signal,
+		}
+	}
+	return respond(w, r, http.StatusOK, status)
+}
+
+// recordSuccess serves POST /last-success/{key}. It completes even if the client disconnects.
+func (h *handler) recordSuccess(w http.ResponseWriter, _ *http.Request, in *input) error {
+	job, id, _ := in.key.SplitRun()
+	success := locker.Success{ID: id, Fence: in.handle().Fence, Signal: in.text("signal", store.MaxKeyBytes)}
+	keep := in.duration("keep", defaultKeep, minKeep, locker.MaxMinHoldAtRelease)
+
+	for _, name := range []string{"id", "fencing_token"} {
+		if !in.has(name) {
+			in.invalid(name, "is required")
+		}
+	}
+	if in.has("signal") && !api.SignalName.MatchString(success.Signal) {
+		in.invalid("signal", "must be the name of a signal, such as SIGTERM")
+	}
+	if in.err != nil {
+		return in.err
+	}
+
+	if err := h.Locks.RecordSuccess(job, success, keep); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// otherNamespace returns the Kubernetes namespace of a holder, if this sidecar is in another.
+// The name of a pod's sidecar is NAMESPACE/POD.
+func (h *handler) otherNamespace(holder *api.Holder) string {
+	if holder == nil {
+		return ""
+	}
+
+	ours, _, weAreAPod := strings.Cut(h.Holder, "/")
+	theirs, _, theyAreAPod := strings.Cut(holder.Pod, "/")
+	if !weAreAPod || !theyAreAPod || ours == theirs {
+		return ""
+	}
+	return theirs
+}

@@ -1,0 +1,40 @@
+package httpapi
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestLastSuccess(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, remote *handler) {
+		expect(t, remote, "GET /last-success/report", 200, `{"last_success":null}`)
+
+		// A job that ends during its pod's termination must be recorded too.
+		local.Locks.Drain()
+		expect(t, local, "POST /last-success/report?id=a@b&fencing_token=7&signal=SIGTERM", 204, "")
+		time.Sleep(time.Minute)
+		expect(t, remote, "GET /last-success/report", 200, `{"id":"a@b","at":"2000-01-01T00:00:00.000Z","age_ms":60000,`)
+		expect(t, remote, "GET /last-success/report", 200, `"signal":"SIGTERM"`)
+		expect(t, remote, "GET /locks?all=true", 200, `"locks":[]`)
+
+		longest := strings.Repeat("k", 510)
+		expect(t, remote, "POST /last-success/"+longest+"?id=1&fencing_token=7&keep=366d", 204, "")
+		expect(t, local, "GET /last-success/"+longest, 200, `"id":"1"`)
+	})
+}
+
+func TestDoneNamesAnotherNamespace(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, remote *handler) {
+		expect(t, local, "POST /locks/report?id=1", 201, "")
+		expect(t, local, "DELETE /locks/report?id=1&done=true", 204, "")
+
+		for holder, want := range map[string]bool{"shop/web-1": false, "staging/web-0": true, "host": false} {
+			remote.Holder = holder
+			body := expect(t, remote, "POST /locks/report?id=1", 409, `"code":"done"`).Body.String()
+			if got := strings.Contains(body, `"other_namespace":"shop"`); got != want {
+				t.Errorf("the response of %s names the namespace shop = %v, want %v: %s", holder, got, want, body)
+			}
+		}
+	})
+}

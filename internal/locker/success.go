@@ -1,0 +1,198 @@
+package locker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// A job's last success is the note of a minimum hold. Replacing a minimum hold takes three
+// requests, so a job has two keys, and a write replaces the older one. A crash or a concurrent
+// reader therefore still finds the previous success.
+
+const (
+	// successRetention is how much longer than its done record a success is kept.
+	successRetention = 32 * 24 * time.Hour
+
+	// successHolder replaces the sidecar's name in the token. All sidecars then write the same
+	// tombstone, so one release also removes an outdated copy from a Redlock server.
+	successHolder = "last-success"
+
+	successTTL = 30 * time.Second
+
+	// maxSuccessLead is how far ahead of the clock a stored fencing token may be. A higher one
+	// stems from a wrong clock, and would hide all later successes.
+	maxSuccessLead = time.Hour
+)
+
+// errSuccessBusy means that another client is recording a success of the same job.
+var errSuccessBusy = &store.Error{
+	Reason:  store.ReasonBusy,
+	Certain: true,
+	Err:     store.Public("another run is recording its success; retry"),
+}
+
+// Success is a successful run of a job. The JSON names are part of the stored format.
+type Success struct {
+	ID     string      `json:"id"`
+	Fence  store.Fence `json:"fence"` // of the run's grant of the job's key; it orders the runs
+	Signal string      `json:"signal,omitempty"`
+}
+
+// StoredSuccess is a Success that a sidecar has recorded.
+type StoredSuccess struct {
+	Success
+	Host   string `json:"host"`
+	KeepMS int64  `json:"keep_ms"` // the length of the minimum hold
+
+	At        time.Time     `json:"-"` // on the store's clock
+	ExpiresIn time.Duration `json:"-"`
+}
+
+// Age returns the time since the success. It is measured by the clock that ends a minimum hold.
+func (s StoredSuccess) Age() time.Duration {
+	return time.Duration(s.KeepMS)*time.Millisecond - s.ExpiresIn
+}
+
+// successEntry is the content of one of a job's two keys.
+type successEntry struct {
+	StoredSuccess // zero if the key has none
+
+	key   store.Key
+	token store.Token // releases whatever the key has
+}
+
+// LastSuccess reads the last success of a job, or nil if none is recorded. The errors are
+// store.ErrKeyConflict and a *store.Error.
+func (l *Locker) LastSuccess(ctx context.Context, job store.Key) (*StoredSuccess, error) {
+	keys := job.SuccessKeys()
+	first, err := l.readSuccess(ctx, keys[0])
+	if err != nil {
+		return nil, err
+	}
+
+	second, err := l.readSuccess(ctx, keys[1])
+	if err == nil && second.Fence == 0 {
+		// A writer may be replacing the second key, and may have written the first since it was read.
+		first, err = l.readSuccess(ctx, keys[0])
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	_, newer := inOrder([2]successEntry{first, second})
+	if newer.Fence == 0 {
+		return nil, nil
+	}
+	return &newer.StoredSuccess, nil
+}
+
+// RecordSuccess stores the last success of a job, unless that of a later run is stored. keep
+// is the retention of the run's done record. The errors are those of LastSuccess.
+//
+// It bypasses the table, so it also works while the sidecar refuses new locks.
+func (l *Locker) RecordSuccess(job store.Key, success Success, keep time.Duration) error {
+	var entries [2]successEntry
+	for i, key := range job.SuccessKeys() {
+		entry, err := l.readOrClearSuccess(key, success.Fence)
+		if err != nil {
+			return err
+		}
+		entries[i] = entry
+	}
+
+	older, newer := inOrder(entries)
+	if newer.Fence >= success.Fence {
+		return nil
+	}
+	if err := l.clearSuccess(older); err != nil {
+		return err
+	}
+
+	// The previous success would count as the last one again if it outlasted this one.
+	keep = max(keep+successRetention, newer.ExpiresIn)
+	return l.writeSuccess(older.key, StoredSuccess{Success: success, Host: l.cfg.Holder, KeepMS: keep.Milliseconds()})
+}
+
+func inOrder(entries [2]successEntry) (older, newer successEntry) {
+	if entries[0].Fence > entries[1].Fence {
+		return entries[1], entries[0]
+	}
+	return entries[0], entries[1]
+}
+
+// readOrClearSuccess clears a key that would hide a new success with the given fencing token:
+// one with an implausible token, or one that is unreadable until a Redlock server returns.
+func (l *Locker) readOrClearSuccess(key store.Key, fence store.Fence) (successEntry, error) {
+	highest := max(fence, store.Fence(time.Now().Add(maxSuccessLead).UnixMicro()))
+
+	entry, err := l.readSuccess(context.Background(), key)
+	if entry.Fence <= highest && !errors.Is(err, store.ErrMissingVotes) {
+		return entry, err
+	}
+
+	entry.StoredSuccess = StoredSuccess{}
+	return entry, l.clearSuccess(entry)
+}
+
+func (l *Locker) readSuccess(ctx context.Context, key store.Key) (successEntry, error) {
+	entry := successEntry{key: key, token: store.NewToken(successHolder).Tombstone(store.LockMinHold)}
+	grants, err := l.Holders(ctx, key)
+	if err != nil || len(grants) == 0 {
+		return entry, err
+	}
+
+	grant := grants[0]
+	entry.token = grant.Token
+	if grant.State != store.LockMinHold || grant.Holder == nil {
+		return entry, nil // a write is in progress, or was interrupted
+	}
+
+	stored := StoredSuccess{At: grant.Holder.Since, ExpiresIn: grant.ExpiresIn}
+	if json.Unmarshal([]byte(grant.Holder.Note), &stored) == nil && stored.Fence > 0 {
+		entry.StoredSuccess = stored
+	}
+	return entry, nil
+}
+
+// clearSuccess frees the entry's key. That may interrupt another write, which then fails.
+func (l *Locker) clearSuccess(entry successEntry) error {
+	claim := l.table.newClaim(store.ClaimSpec{Key: entry.key, Token: entry.token})
+	err := l.releaseSuccess(claim, 0)
+	if store.IsLoss(err) {
+		return nil
+	}
+	return err
+}
+
+func (l *Locker) writeSuccess(key store.Key, success StoredSuccess) error {
+	note, _ := json.Marshal(success) // cannot fail for these fields
+	claim := l.table.newClaim(store.ClaimSpec{Key: key, TTL: successTTL, Note: string(note), Holder: successHolder})
+
+	ctx, cancel := context.WithTimeout(context.Background(), l.cfg.backgroundTimeout(claim, 0))
+	defer cancel()
+
+	result, err := claim.Acquire(ctx, l.table.minFence())
+	if err != nil || result.Fence == 0 {
+		_ = l.releaseSuccess(claim, 0) // at worst, it expires
+		return cmp.Or[error](err, errSuccessBusy)
+	}
+
+	err = l.releaseSuccess(claim, time.Duration(success.KeepMS)*time.Millisecond)
+	if store.IsLoss(err) {
+		return errSuccessBusy
+	}
+	return err
+}
+
+func (l *Locker) releaseSuccess(claim store.Claim, keep time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), l.cfg.backgroundTimeout(claim, 0))
+	defer cancel()
+
+	_, err := claim.Release(ctx, keep)
+	return err
+}

@@ -1,0 +1,171 @@
+package locker_test
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/base/clock"
+	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/store/memory"
+	"github.com/locksidecar/locksidecar/internal/store/redlock"
+	"github.com/locksidecar/locksidecar/internal/testutil/lockertest"
+	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+const oneDay = 24 * time.Hour
+
+// jobTest records the successes of one job. A run's ID is its fencing token.
+type jobTest struct {
+	*testing.T
+	now clock.Func
+}
+
+func withJob(t *testing.T, test func(j jobTest)) {
+	synctest.Test(t, func(t *testing.T) {
+		boot := time.Now().Add(-time.Hour)
+		test(jobTest{t, func() clock.Instant { return clock.Instant(time.Since(boot)) }})
+	})
+}
+
+func (j jobTest) newLink() *storetest.Link {
+	return storetest.NewLink(memory.NewServer(j.now, time.Now).Store("pod"))
+}
+
+func (j jobTest) newLocker(s store.Store) *locker.Locker {
+	return locker.New(lockertest.Config(j.now), s)
+}
+
+func runWithFence(fence int) locker.Success {
+	return locker.Success{ID: strconv.Itoa(fence), Fence: store.Fence(fence)}
+}
+
+func (j jobTest) record(l *locker.Locker, fence int, keep time.Duration) {
+	j.Helper()
+	verify.Error(j, l.RecordSuccess("job", runWithFence(fence), keep), nil)
+}
+
+func (j jobTest) wantLast(l *locker.Locker, id string) {
+	j.Helper()
+	last, err := l.LastSuccess(j.Context(), "job")
+	if err != nil || (last == nil) != (id == "") || last != nil && last.ID != id {
+		j.Errorf("LastSuccess = %+v, %v; want the ID %q", last, err, id)
+	}
+}
+
+func TestLastSuccessOutlastsTheDoneRecordByAMonth(t *testing.T) {
+	withJob(t, func(j jobTest) {
+		l := j.newLocker(j.newLink())
+		j.record(l, 1, locker.MaxMinHoldAtRelease)
+		j.record(l, 2, time.Second) // must not expire first
+
+		time.Sleep(locker.MaxMinHoldAtRelease + 31*oneDay)
+		j.wantLast(l, "2")
+		time.Sleep(2 * oneDay)
+		j.wantLast(l, "")
+	})
+}
+
+func TestEarlierRunDoesNotReplaceTheLastSuccess(t *testing.T) {
+	withJob(t, func(j jobTest) {
+		l := j.newLocker(j.newLink())
+		for _, fence := range []int{1, 4, 2, 3} {
+			j.record(l, fence, oneDay)
+		}
+		j.wantLast(l, "4")
+	})
+}
+
+func TestTokenOfAWrongClockDoesNotHideLaterSuccesses(t *testing.T) {
+	withJob(t, func(j jobTest) {
+		l := j.newLocker(j.newLink())
+		tomorrow := int(time.Now().Add(oneDay).UnixMicro())
+		j.record(l, tomorrow, oneDay)
+		j.record(l, tomorrow+1, oneDay)
+
+		j.record(l, 1, oneDay)
+		j.wantLast(l, "1")
+	})
+}
+
+func TestInterruptedWriteKeepsThePreviousSuccess(t *testing.T) {
+	for name, fault := range map[string]storetest.Fault{
+		"before the grant": storetest.Fail(storetest.ErrDown),
+		"after the grant":  storetest.BeforeResponse(func() {}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			withJob(t, func(j jobTest) {
+				link := j.newLink()
+				l := j.newLocker(link)
+				j.record(l, 1, oneDay)
+				j.record(l, 2, oneDay)
+
+				link.InjectOnce("acquire", func(ctx context.Context, execute func()) error {
+					link.Inject(storetest.Fail(storetest.ErrDown), "release")
+					return fault(ctx, execute)
+				})
+				verify.Error(j, l.RecordSuccess("job", runWithFence(3), oneDay), storetest.ErrDown)
+				link.Heal()
+				j.wantLast(l, "2")
+
+				j.record(l, 4, oneDay)
+				j.wantLast(l, "4")
+			})
+		})
+	}
+}
+
+func TestLastSuccessWhileRedlockServersFailInTurn(t *testing.T) {
+	withJob(t, func(j jobTest) {
+		links := []*storetest.Link{j.newLink(), j.newLink(), j.newLink()}
+		nodes := []store.Store{links[0], links[1], links[2]}
+
+		// Each run has a new process, and one of the servers misses it.
+		for i, down := range []int{2, 2, 0, 0, 1, 2, 1, 0} {
+			fence := i + 1
+			servers := redlock.New(redlock.Config{Holder: "pod-" + strconv.Itoa(fence), Nodes: nodes})
+			l := j.newLocker(servers)
+
+			links[down].Inject(storetest.Fail(storetest.ErrDown))
+			j.record(l, fence, oneDay)
+			j.wantLast(l, strconv.Itoa(fence))
+			servers.Close()
+			time.Sleep(time.Minute)
+
+			links[down].Heal()
+			reader := redlock.New(redlock.Config{Holder: "reader", Nodes: nodes})
+			j.wantLast(j.newLocker(reader), strconv.Itoa(fence))
+			reader.Close()
+		}
+		time.Sleep(time.Minute) // background requests must end before the bubble does
+	})
+}
+
+// describingStore is a store whose scan has read one minimum hold.
+type describingStore struct{ store.Store }
+
+func (describingStore) Scan(context.Context, string) (store.KeyPage, error) {
+	return store.KeyPage{
+		Keys:     []store.Key{"job@1", "job@2"},
+		MinHolds: map[store.Key]store.LockInfo{"job@1": {State: store.LockMinHold}},
+	}, nil
+}
+
+func TestListingDoesNotInspectWhatTheScanHasRead(t *testing.T) {
+	withJob(t, func(j jobTest) {
+		link := j.newLink()
+		l := j.newLocker(describingStore{link})
+		page, err := l.Scan(j.Context(), "", func(int) bool { return false })
+		verify.Error(j, err, nil)
+
+		locks, err := l.InspectAll(j.Context(), page.Keys, page.MinHolds)
+		if err != nil || len(locks) != 1 || locks[0].Key != "job@1" {
+			j.Errorf("InspectAll = %+v, %v; want only job@1", locks, err)
+		}
+		verify.Equal(j, "inspected keys", link.Count("inspect"), 1)
+	})
+}
