@@ -62,6 +62,7 @@ var (
 // fail, and that of another seven is killed.
 var jobMinimums = history.Counts{
 	history.Successes: 5, history.Takeovers: 2, history.FailedRuns: 2, history.KilledRuns: 2, history.Skips: 5,
+	history.StatusChecks: 4,
 }
 
 func expect(keyPrefix string, minimums history.Counts) []history.Workload {

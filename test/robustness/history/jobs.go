@@ -32,6 +32,10 @@ type Job struct {
 	Period time.Duration
 	Expiry time.Duration // the longest time until a waiter replaces a killed exec
 	Ticks  [][]JobStart
+
+	// Only with a run ID.
+	IDs      []string // of each tick
+	Statuses []StatusCall
 }
 
 // JobStart is one exec process.
@@ -42,6 +46,10 @@ type JobStart struct {
 	ExitCode   int
 	Unrecorded bool // exec warned that the store has not recorded its success
 	Log        string
+
+	// LastSuccessFailed means that a request to record the last success has failed. It can
+	// take effect later, and remove what a repeated request has stored.
+	LastSuccessFailed bool
 }
 
 func (s JobStart) ran() bool       { return s.Command != Span{} }
@@ -61,7 +69,7 @@ func (r *JobReport) violatef(format string, args ...any) {
 	r.Violations = append(r.Violations, fmt.Sprintf(format, args...))
 }
 
-// Check verifies that each tick had exactly one successful run.
+// Check verifies that each tick had exactly one successful run, and that status agreed with that.
 func (j Job) Check(faults []Fault) (report JobReport) {
 	for tick, starts := range j.Ticks {
 		successes := runsInOrder(starts, JobStart.succeeded)
@@ -96,6 +104,8 @@ func (j Job) Check(faults []Fault) (report JobReport) {
 			report.violatef("two runs overlap")
 		}
 	}
+
+	j.checkStatus(&report)
 	return report
 }
 
@@ -193,6 +203,9 @@ func (j Job) Timeline(h History) string {
 			}
 			fmt.Fprintf(&text, "\n%s", s.Log)
 		}
+	}
+	for _, call := range j.Statuses {
+		fmt.Fprintf(&text, "%s: status, exit code %d, last success %q\n", format(call.Span), call.ExitCode, call.ID)
 	}
 	return text.String()
 }

@@ -13,12 +13,21 @@ const (
 	FailedRuns Count = "failed runs"
 	KilledRuns Count = "killed runs"
 	Skips      Count = "skips"
+
+	// StatusChecks counts the status calls that responded after a success had been recorded.
+	StatusChecks Count = "status checks"
 )
 
 // CountJobs counts what the jobs did.
 func CountJobs(jobs []Job) Counts {
 	counts := make(Counts)
 	for _, job := range jobs {
+		for _, call := range job.Statuses {
+			if call.ExitCode != statusUnavailable && len(job.recordedBefore(call)) > 0 {
+				counts[StatusChecks]++
+			}
+		}
+
 		for _, starts := range job.Ticks {
 			if slices.ContainsFunc(starts, JobStart.succeeded) {
 				counts[Successes]++
