@@ -14,7 +14,8 @@ import (
 
 var (
 	curlOnLock  = regexp.MustCompile(`(?s)curl.*/locks/|/locks/.*curl`)
-	lockPath    = regexp.MustCompile(`/locks/[\w/-]+(\?id=[\w-]+)?`)
+	lockPath    = regexp.MustCompile(`/locks/[\w/-]+`)
+	messageID   = regexp.MustCompile(`message='([\w-]+)'`)
 	snippetWork = regexp.MustCompile(`echo "working[^"]*"`)
 	lifetime    = regexp.MustCompile(`\b(max_hold|ttl)=\w+`)
 )
@@ -58,6 +59,15 @@ type snippet struct {
 	code    string
 }
 
+// path returns the path of the snippet's lock, with its ID if it has one.
+func (s snippet) path() string {
+	path := lockPath.FindString(s.code)
+	if id := messageID.FindStringSubmatch(s.code); id != nil {
+		path += "?id=" + id[1]
+	}
+	return path
+}
+
 // start runs a copy whose work lasts until finish is called. The lock's time limit
 // is replaced with limit.
 func (s snippet) start(limit string) (process *sidecartest.Process, finish func()) {
@@ -85,12 +95,12 @@ func (s snippet) takesTurns() {
 	finishFirst()
 	finishSecond()
 	first.WantExit(0)
-	if strings.Contains(s.code, "?id=") {
+	if messageID.MatchString(s.code) {
 		s.wantSkipped(second)
 		return
 	}
 	second.WantExit(0, "working")
-	s.sidecar.Must(201, "POST", lockPath.FindString(s.code), "")
+	s.sidecar.Must(201, "POST", s.path(), "")
 }
 
 // wantSkipped checks a copy that has waited for a successful run with the same ID.
@@ -99,7 +109,7 @@ func (s snippet) wantSkipped(duplicate *sidecartest.Process) {
 	if output := duplicate.Stdout.String(); strings.Contains(output, "working") {
 		s.t.Errorf("output of the duplicate = %q, want no work", output)
 	}
-	s.sidecar.Must(409, "POST", lockPath.FindString(s.code), "")
+	s.sidecar.Must(409, "POST", s.path(), "")
 }
 
 func (s snippet) releasesOnlyOwnLock() {
@@ -112,7 +122,7 @@ func (s snippet) releasesOnlyOwnLock() {
 	if code := late.WaitExit(); code == 0 {
 		s.t.Error("the copy that lost its lock exited 0, want a failure")
 	}
-	s.sidecar.Must(409, "POST", lockPath.FindString(s.code), "")
+	s.sidecar.Must(409, "POST", s.path(), "")
 }
 
 func (s snippet) freesLockAfterCrash() {
@@ -120,5 +130,5 @@ func (s snippet) freesLockAfterCrash() {
 	crashed.Await("working")
 	crashed.SignalGroup(syscall.SIGKILL)
 
-	s.sidecar.Must(201, "POST", lockPath.FindString(s.code), "wait=30s")
+	s.sidecar.Must(201, "POST", s.path(), "wait=30s")
 }
