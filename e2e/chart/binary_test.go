@@ -143,6 +143,41 @@ func TestHelmTestPods(t *testing.T) {
 	}
 }
 
+// The first pod of helm test starts with empty volumes if its Secrets are missing.
+func TestHelmTestNamesMissingSecret(t *testing.T) {
+	t.Parallel()
+	for secret, v := range map[string]values{
+		"database": postgres().with("store.postgres.listenURLKey", "listen-url"),
+		"login":    minimal().with("redis.existingSecret", "login"),
+		"certs":    minimal().with("redis.tls.existingSecret", "certs"),
+	} {
+		test := ofType[*corev1.Pod](install(t, chartDir, v))[0].Spec.Containers[0]
+		for _, e := range test.Env {
+			if from := e.ValueFrom; from != nil && from.SecretKeyRef != nil && from.SecretKeyRef.Optional == nil {
+				t.Errorf("%s requires the Secret %s, so the pod would not start without it", e.Name, secret)
+			}
+		}
+
+		test.VolumeMounts = nil // the error must have the real paths
+		want := "Secret-" + secret + "-in-namespace-lock-system"
+		if code, out := run(t, test, "", test.Args...); code != 2 || !strings.Contains(out, want) {
+			t.Errorf("exit code = %d, want 2 and an error with %q: %s", code, want, out)
+		}
+	}
+}
+
+// With its Secret, the first pod accepts its settings. It exits with code 69, because no server listens.
+func TestHelmTestReadsPostgresSecret(t *testing.T) {
+	t.Parallel()
+	test := ofType[*corev1.Pod](install(t, chartDir, postgres().with("store.postgres.passwordKey", "password")))[0].Spec.Containers[0]
+	if code, out := run(t, test, secrets(t), "exec", "--direct", "-n", "key", "--", "/locksidecar", "version"); code != 69 {
+		t.Errorf("exit code = %d, want 69: %s", code, out)
+	}
+	if !slices.ContainsFunc(test.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == "/etc/locksidecar/postgres" }) {
+		t.Errorf("mounts = %+v, want /etc/locksidecar/postgres, where a URL can name its CA file", test.VolumeMounts)
+	}
+}
+
 func TestHelmTestOutsideNamespaceSelector(t *testing.T) {
 	objects := install(t, chartDir, minimal().with("injector.namespaceSelector.matchLabels.locks", "wanted"))
 	result := newCluster(t, objects).create(t, ofType[*corev1.Pod](objects)[1])

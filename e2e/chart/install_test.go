@@ -86,6 +86,7 @@ func TestInvalidValues(t *testing.T) {
 		"a guard that a cluster inherits":    {minimal().with("redis.restartGuard", "30s").with("stores.orders.mode", "cluster"), "stores.orders.restartGuard cannot be set with stores.orders.mode=cluster"},
 		"an error that a store inherits":     {minimal().with("redis.tls.certKey", "tls.crt").with("stores.a.db", 1), "redis.tls.certKey and"},
 		"Leases for nobody":                  {values{}.with("store.type", "kubernetes"), "--set 'store.kubernetes.namespaces={default}'"},
+		"a misspelt Lease namespace":         {leases().with("store.kubernetes.leaseNamespace", "$(NAMESPACE)"), "leaseNamespace"},
 		"a prefix that no Lease can have":    {leases().with("locks.keyPrefix", "Shop/"), "locks.keyPrefix starts the names of Leases"},
 		"a store in extraEnv":                {minimal().with("extraEnv.LOCKSIDECAR_STORE", "kubernetes"), "Set store.type"},
 		"a type under redis":                 {minimal().with("redis.type", "kubernetes"), "type"},
@@ -173,13 +174,14 @@ func TestNotes(t *testing.T) {
 		want  string
 		warns bool
 	}{
-		"the next step":      {twoStores(), "helm test locksidecar", false},
-		"labelled workloads": {twoStores(), "kubectl get deployments,statefulsets", false},
-		"Secret namespaces":  {twoStores(), "The Secret login must exist in every namespace", false},
-		"another TTL":        {twoStores().with("locks.ttl", "10s"), "", false},
-		"another prefix":     {twoStores().with("locks.keyPrefix", ""), "the store orders has changed", true},
-		"another database":   {twoStores().with("redis.db", 4), "the store default has changed", true},
-		"another address":    {twoStores().with("stores.orders.addresses", []any{"redis:6379"}), "the store orders has changed", true},
+		"the next step":       {twoStores(), "helm test locksidecar", false},
+		"labelled workloads":  {twoStores(), "kubectl get deployments,statefulsets", false},
+		"Secret namespaces":   {twoStores(), "The Secret login must exist in every namespace", false},
+		"Secrets of the test": {twoStores(), "helm test also needs them in the namespace lock-system", false},
+		"another TTL":         {twoStores().with("locks.ttl", "10s"), "", false},
+		"another prefix":      {twoStores().with("locks.keyPrefix", ""), "the store orders has changed", true},
+		"another database":    {twoStores().with("redis.db", 4), "the store default has changed", true},
+		"another address":     {twoStores().with("stores.orders.addresses", []any{"redis:6379"}), "the store orders has changed", true},
 	} {
 		files, err := helm(chartDir, tt.v, kube, existing...)
 		if err != nil {
@@ -200,6 +202,8 @@ func TestNotesWarnAboutMoves(t *testing.T) {
 		"Redis to Leases":               {minimal(), leases(), true},
 		"Leases to PostgreSQL":          {leases(), postgres(), true},
 		"Leases in another namespace":   {leases(), leases().with("store.kubernetes.leaseNamespace", "shop"), true},
+		"Leases per namespace":          {leases(), ownLeases(), true},
+		"the default Lease namespace":   {leases(), leases().with("store.kubernetes.leaseNamespace", "lock-system"), false},
 		"Leases for more namespaces":    {leases(), leases().with("store.kubernetes.namespaces", []any{"shop", "mail"}), false},
 		"an unused Redis address":       {leases(), leases().with("redis.addresses", []any{"redis:6379"}), false},
 		"another PostgreSQL Secret":     {postgres(), postgres().with("store.postgres.existingSecret", "other"), true},

@@ -72,6 +72,37 @@ func TestOnlySidecarGetsToken(t *testing.T) {
 	}
 }
 
+// The API server extends a token only if it is requested for 3607 s. Any other token
+// can expire while its pod terminates, because the kubelet then no longer replaces it.
+func TestTokenLastsAsLongAsOrdinaryOne(t *testing.T) {
+	t.Parallel()
+	objects := install(t, chartDir, leases())
+	specs := map[string]corev1.PodSpec{
+		"chart":         newCluster(t, objects).create(t, pod(t, "")).pod.Spec,
+		"helm test":     ofType[*corev1.Pod](objects)[0].Spec,
+		"library chart": libraryPod(t, leases()).Spec,
+	}
+	for _, workload := range workloads(pod(t, "")) {
+		built := kustomize(t, map[string]string{
+			"app.yaml":           manifest(t, workload, true, false),
+			"kustomization.yaml": "{resources: [app.yaml], components: [locksidecar, locksidecar/kubernetes-store]}",
+		})
+		specs["component, "+kindOf(workload).Kind] = templateOf(built[0]).Spec
+	}
+
+	for name, spec := range specs {
+		var seconds []int64
+		for _, volume := range spec.Volumes {
+			if volume.Projected != nil {
+				seconds = append(seconds, *volume.Projected.Sources[0].ServiceAccountToken.ExpirationSeconds)
+			}
+		}
+		if !slices.Equal(seconds, []int64{3607}) {
+			t.Errorf("%s: requested lifetimes = %v, want one token of 3607 s", name, seconds)
+		}
+	}
+}
+
 func lease(namespace, name string, labelled bool) *coordinationv1.Lease {
 	l := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
 	if labelled {
@@ -159,11 +190,18 @@ func TestHelmTestPodsMayUseLeases(t *testing.T) {
 	}
 }
 
+// withLeasePolicy returns the documented kustomization for Leases, with the policy and its patches.
+func withLeasePolicy(t *testing.T) string {
+	t.Helper()
+	kustomization := strings.Replace(documented(t, "kubernetes-store"), "configMapGenerator:", "  - locksidecar/lease-policy\nconfigMapGenerator:", 1)
+	return kustomization + strings.TrimPrefix(documented(t, "/spec/variables"), "patches:\n")
+}
+
 func TestComponentsForLeases(t *testing.T) {
 	built := kustomize(t, map[string]string{
 		"deployment.yaml":    manifest(t, workloads(pod(t, ""))[0], true, true),
 		"rolebinding.yaml":   documented(t, "kind: RoleBinding"),
-		"kustomization.yaml": strings.Replace(documented(t, "kubernetes-store"), "configMapGenerator:", "  - locksidecar/lease-policy\nconfigMapGenerator:", 1) + documented(t, "/spec/variables"),
+		"kustomization.yaml": withLeasePolicy(t),
 	})
 
 	if diff := cmp.Diff(leaseRules, ofType[*rbacv1.Role](built)[0].Rules); diff != "" {
