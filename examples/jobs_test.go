@@ -115,6 +115,10 @@ func TestJobsGuide(t *testing.T) {
 	verify.Contains(t, "the service's output", h.run("host-b", command, 0), "skipped")
 	t.Run("systemd", func(t *testing.T) { checkTimer(&jobHosts{t: t, bin: h.bin}, service, timer, enable) })
 
+	monitor := h.next("--succeeded-within")
+	verify.Contains(t, "the monitor's output", h.run("monitor", monitor, 0), "host-a")
+	h.run("monitor", strings.Replace(monitor, "nightly-report", "missed-job", 1), 1)
+
 	withPing, rerun := h.next("curl"), h.next("locksidecar break")
 	verify.Contains(t, "the rerun's output", h.run("host-b", rerun, 0), "reporting for")
 

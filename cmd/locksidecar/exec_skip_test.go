@@ -88,3 +88,31 @@ func TestSuccessAfterASignalIsReported(t *testing.T) {
 		})
 	}
 }
+
+func TestSkipReportsASuccessAfterASignal(t *testing.T) {
+	t.Parallel()
+	c := withoutSidecar(t, redistest.Start(t).Addr())
+	c.args = append(c.args, "--quiet", "--cron=@every 876000h", "--max-delay=876000h")
+	job := c.startJob()
+	job.Signal(syscall.SIGTERM)
+	job.WantExit(0)
+
+	skipped := c.want(0, "k -- false", "that run exited 0 after SIGTERM", "locksidecar break k --id")
+	if output := skipped.Stderr.String(); strings.Contains(output, "another schedule") {
+		t.Errorf("stderr = %q, want no doubt about the schedule", output)
+	}
+}
+
+func TestSkipReportsAnotherNamespace(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t)
+	inPod := func(holder string) commander {
+		c := withoutSidecar(t, r.Addr())
+		c.env = append(c.env, "HOLDER="+holder)
+		return c
+	}
+
+	inPod("staging/a").want(0, "--id 1 k -- true")
+	inPod("production/a").want(0, "--quiet --id 1 k -- false", `in the namespace "staging"`, "LOCKSIDECAR_KEY_PREFIX")
+	wantSilence(t, inPod("staging/b").want(0, "--quiet --id 1 k -- false"))
+}
