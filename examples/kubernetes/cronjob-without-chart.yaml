@@ -53,6 +53,8 @@ spec:
               env:
                 - {name: LOCKSIDECAR_STORE, value: kubernetes}
                 - {name: LOCKSIDECAR_DEFAULT_TTL, value: 2m} # outlasts a pause of the control plane
+                - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+                - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
                 - name: JOB_NAME # the same for all retries of one Job
                   valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}
               securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

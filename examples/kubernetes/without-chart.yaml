@@ -49,6 +49,8 @@ spec:
             - {name: LOCKSIDECAR_KEY_PREFIX, value: "my-app:"} # pods with the same prefix share locks
             - {name: LOCKSIDECAR_DEFAULT_TTL, value: 2m} # outlasts a pause of the control plane
             - {name: LOCKSIDECAR_SHUTDOWN_MODE, value: guarded} # never releases the lock of a running command
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           startupProbe:
             exec: {command: [/locksidecar, wait, --max=0s]}
             periodSeconds: 1
