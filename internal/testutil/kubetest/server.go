@@ -32,6 +32,7 @@ type Server struct {
 	Etcd *etcdtest.Member
 
 	t           testing.TB
+	extraFlags  []string
 	dir         string
 	port        int
 	ca          *redistest.CA
@@ -52,10 +53,17 @@ func Binary() string {
 // Start starts a server and waits until it is ready. It is killed when the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
+	return StartWithFlags(t)
+}
+
+// StartWithFlags is like [Start], with further flags for kube-apiserver.
+func StartWithFlags(t testing.TB, flags ...string) *Server {
+	t.Helper()
 
 	s := &Server{
 		Etcd:       etcdtest.Start(t, 1)[0],
 		t:          t,
+		extraFlags: flags,
 		dir:        t.TempDir(),
 		port:       redistest.FreePort(),
 		ca:         redistest.NewCA(t),
@@ -117,7 +125,7 @@ func (s *Server) spawn() {
 	}
 	defer log.Close()
 
-	cmd := exec.Command(Binary(), s.flags()...)
+	cmd := exec.Command(Binary(), append(s.flags(), s.extraFlags...)...)
 	cmd.Stdout = log
 	cmd.Stderr = log
 	redistest.DieWithParent(cmd)
