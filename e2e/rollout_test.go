@@ -28,7 +28,11 @@ func TestLeaderRolloutOnLeases(t *testing.T) {
 	skipIfShort(t)
 	s := newLeaseScenario(t, "rollout")
 
-	s.deployment(leaderDeployment, replicas, s.podSpec(30*time.Second, s.worker("-bind=true", "-ttl=30s", "-wait=30m")))
+	// The chart's probe starts a process every second, which a small host cannot afford for 20 pods.
+	spec := s.podSpec(30*time.Second, s.worker("-bind=true", "-ttl=30s", "-wait=30m"))
+	spec.InitContainers[0].StartupProbe = s.sidecar().StartupProbe
+	spec.InitContainers[0].StartupProbe.TimeoutSeconds = 5
+	s.deployment(leaderDeployment, replicas, spec)
 	first := s.awaitElection(replicas, nil)
 
 	s.patchLeaders(`{"spec": {"template": {"metadata": {"annotations": {"revision": "2"}}}}}`)
