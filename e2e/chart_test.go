@@ -70,7 +70,9 @@ func (h helm) values(overrides ...string) []string {
 	values := append([]string{
 		"locks.keyPrefix=" + h.prefix(),
 		"image.repository=" + repository, "image.tag=" + tag, "image.pullPolicy=Never",
-		`injector.namespaceSelector.matchLabels.kubernetes\.io/metadata\.name=` + h.namespace,
+		"injector.namespaceSelector.matchExpressions[0].key=kubernetes.io/metadata.name",
+		"injector.namespaceSelector.matchExpressions[0].operator=In",
+		"injector.namespaceSelector.matchExpressions[0].values={" + h.namespace + "}",
 	}, overrides...)
 	if h.redis != "" {
 		values = append(values, "redis.addresses={"+h.redis+"}")

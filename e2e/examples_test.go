@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -22,46 +22,26 @@ import (
 	"k8s.io/client-go/restmapper"
 )
 
-const examples = "../examples/kubernetes"
+const (
+	examples      = "../examples/kubernetes"
+	leaderMessage = "leading with fencing token"
+)
 
-// TestExamples applies the unmodified example manifests with the chart installed.
+// TestExamples applies the unmodified example manifests with the chart installed on Leases.
 // Locally built images stand in for the images that they name.
 func TestExamples(t *testing.T) {
 	skipIfShort(t)
-	s := newScenario(t, "examples")
+	s := getCluster(t).newScenario(t, "examples")
 	s.loadExampleImages()
-	s.apply("redis.yaml")
-	s.eventually(time.Minute, "Redis is ready", func() (bool, string) {
-		d, err := s.client.AppsV1().Deployments(s.namespace).Get(s.ctx(), "redis", metav1.GetOptions{})
-		return err == nil && d.Status.ReadyReplicas == 1, asJSON(d.Status)
+	h := installForLeases(s, s, leasesPerNamespace)
+	s.enforceRestricted()
+
+	t.Run("leader", func(t *testing.T) {
+		s := s.forSubtest(t)
+		s.apply("deployment.yaml")
+		defer s.remove("deployment.yaml")
+		s.replaceLeader("leader")
 	})
-
-	s.redis = "redis:6379"
-	h := newHelm(s)
-	h.run(append([]string{"install", "examples", "../charts/locksidecar"}, h.values("redis.restartGuard=30s")...)...)
-	defer h.run("uninstall", "examples", "--wait")
-
-	s.awaitInjection("30s")
-	for app, file := range map[string]string{"leader": "deployment.yaml", "leader-without-chart": "without-chart.yaml"} {
-		t.Run(app, func(t *testing.T) {
-			s := s.forSubtest(t)
-			s.apply(file)
-			defer s.remove(file)
-
-			const leaderMessage = "leading with fencing token"
-			leader := s.awaitLog(app, leaderMessage, 1)[0]
-			time.Sleep(2 * time.Second) // give a second leader time to appear
-			if leaders := s.awaitLog(app, leaderMessage, 1); len(leaders) != 1 {
-				t.Errorf("leaders = %q, want exactly one", leaders)
-			}
-
-			s.deletePod(leader, nil)
-			s.eventually(time.Minute, "another pod is the leader", func() (bool, string) {
-				leaders := s.awaitLog(app, leaderMessage, 1)
-				return len(leaders) > 0 && leaders[len(leaders)-1] != leader, strings.Join(leaders, " ")
-			})
-		})
-	}
 
 	t.Run("statefulset", func(t *testing.T) {
 		s := s.forSubtest(t)
@@ -100,9 +80,7 @@ func TestExamples(t *testing.T) {
 		s := s.forSubtest(t)
 		s.apply("job.yaml")
 		defer s.remove("job.yaml")
-		s.awaitJob(90*time.Second, func() (*batchv1.Job, error) {
-			return s.client.BatchV1().Jobs(s.namespace).Get(s.ctx(), "migrate", metav1.GetOptions{})
-		})
+		s.awaitJobNamed("migrate")
 		s.awaitLog("migrate", "migrating", 3)
 	})
 
@@ -111,22 +89,12 @@ func TestExamples(t *testing.T) {
 		s.apply("cronjob.yaml")
 		defer s.remove("cronjob.yaml")
 
-		cron, err := s.client.BatchV1().CronJobs(s.namespace).Get(s.ctx(), "nightly-report", metav1.GetOptions{})
-		if err != nil {
-			t.Fatal(err)
+		jobs := []string{"report-1", "report-2"} // only one may run the report
+		for _, name := range jobs {
+			s.createJob("nightly-report", name, 1)
 		}
-		// Create two Jobs, as kubectl create job --from does. Only one may run the report.
-		for _, name := range []string{"report-1", "report-2"} {
-			job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: cron.Spec.JobTemplate.Spec}
-			if _, err := s.client.BatchV1().Jobs(s.namespace).Create(s.ctx(), job, metav1.CreateOptions{}); err != nil {
-				t.Fatal(err)
-			}
-		}
-
-		for _, name := range []string{"report-1", "report-2"} {
-			s.awaitJob(time.Minute, func() (*batchv1.Job, error) {
-				return s.client.BatchV1().Jobs(s.namespace).Get(s.ctx(), name, metav1.GetOptions{})
-			})
+		for _, name := range jobs {
+			s.awaitJobNamed(name)
 		}
 
 		if reporters := s.awaitLog("nightly-report", "reporting with fencing token", 1); len(reporters) != 1 {
@@ -135,13 +103,41 @@ func TestExamples(t *testing.T) {
 	})
 }
 
+// replaceLeader checks that one of the app's two pods leads. It deletes that pod, and waits
+// for the next leader, which must not have to wait for the TTL of 2 minutes.
+func (s *scenario) replaceLeader(app string) {
+	s.Helper()
+	leader := s.awaitLeader(app)
+	s.deletePod(leader, nil)
+	s.eventually(time.Minute, "another pod is the leader", func() (bool, string) {
+		leaders := s.awaitLog(app, leaderMessage, 1)
+		return len(leaders) == 1 && leaders[0] != leader, strings.Join(leaders, " ")
+	})
+}
+
+// awaitLeader waits until one of the app's two pods leads and the other waits.
+func (s *scenario) awaitLeader(app string) string {
+	s.Helper()
+	s.eventually(time.Minute, "a pod of "+app+" waits for the lock", func() (bool, string) {
+		pods := s.podNames()
+		waits := func(pod string) bool { return strings.HasPrefix(pod, app+"-") && s.isWaiting(pod) }
+		return slices.ContainsFunc(pods, waits), strings.Join(pods, " ")
+	})
+
+	leaders := s.awaitLog(app, leaderMessage, 1)
+	if len(leaders) != 1 {
+		s.Fatalf("leaders = %q, want exactly one", leaders)
+	}
+	return leaders[0]
+}
+
 // awaitRoutedLeader waits until the app's rollout is complete and its leader is the
 // only endpoint of its Service. It returns the leader's name.
 func (h helm) awaitRoutedLeader(app string) (leader string) {
 	h.Helper()
 	h.kubectl("rollout", "status", "--timeout=2m", "deployment/"+app)
 	h.eventually(time.Minute, "the Service routes only to the leader", func() (bool, string) {
-		leaders := h.awaitLog(app, "leading with fencing token", 1)
+		leaders := h.awaitLog(app, leaderMessage, 1)
 		leader = leaders[0]
 		endpoints := h.kubectl("get", "endpointslices", "--selector=kubernetes.io/service-name="+app,
 			"--output=go-template={{range .items}}{{range .endpoints}}{{if .conditions.ready}}{{.targetRef.name}}{{end}}{{end}}{{end}}")

@@ -120,9 +120,8 @@ var libraryPath = regexp.MustCompile(`/[^ )]+`)
 func programsImage(ctx context.Context, entrypoint string, programs map[string]string) (v1.Image, error) {
 	files := fstest.MapFS{"tmp": {Mode: os.ModeDir | os.ModeSticky | 0o777}}
 	for program, pkg := range programs {
-		need := exec.CommandContext(ctx, "../tools/need", program, pkg)
-		if text, err := need.CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("%s: %w\n%s", program, err, text)
+		if err := need(ctx, program, pkg); err != nil {
+			return nil, err
 		}
 
 		from, err := exec.LookPath(program)
@@ -135,23 +134,39 @@ func programsImage(ctx context.Context, entrypoint string, programs map[string]s
 			to = "/bin/sh"
 		}
 
-		copies := map[string]string{to: from}
-		libraries, _ := exec.CommandContext(ctx, "ldd", from).Output() // fails for a static binary, which needs no libraries
-		for _, library := range libraryPath.FindAllString(string(libraries), -1) {
-			copies[library] = library
-		}
-
-		for to, from := range copies {
-			content, err := os.ReadFile(from)
-			if err != nil {
-				return nil, err
-			}
-			files[to[1:]] = &fstest.MapFile{Data: content, Mode: 0o755}
+		if err := addProgram(ctx, files, from, to); err != nil {
+			return nil, err
 		}
 	}
 	return oci.Image(runtime.GOARCH, v1.Config{
 		Entrypoint: []string{entrypoint}, User: "65532:65532", Env: []string{"PATH=/bin"},
 	}, files)
+}
+
+// need installs a Debian package if its program is missing.
+func need(ctx context.Context, program, pkg string) error {
+	if text, err := exec.CommandContext(ctx, "../tools/need", program, pkg).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", program, err, text)
+	}
+	return nil
+}
+
+// addProgram copies a file of the host, and the shared libraries that it loads.
+func addProgram(ctx context.Context, files fstest.MapFS, from, to string) error {
+	copies := map[string]string{to: from}
+	libraries, _ := exec.CommandContext(ctx, "ldd", from).Output() // fails for a static binary, which needs no libraries
+	for _, library := range libraryPath.FindAllString(string(libraries), -1) {
+		copies[library] = library
+	}
+
+	for to, from := range copies {
+		content, err := os.ReadFile(from)
+		if err != nil {
+			return err
+		}
+		files[to[1:]] = &fstest.MapFile{Data: content, Mode: 0o755}
+	}
+	return nil
 }
 
 // load loads the image into each node that lacks it, and returns its reference.

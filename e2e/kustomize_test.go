@@ -31,7 +31,6 @@ func TestKustomizeWithoutPolicyAPI(t *testing.T) {
 	}
 
 	h.loadExampleImages()
-	h.onNode(t, c.nodes[0].String(), "ctr", "--namespace=k8s.io", "images", "tag", c.images.sidecar, "docker.io/library/locksidecar:dev")
 	h.apply("redis.yaml")
 	if _, err := c.startRedis(t.Context(), h.namespace, "protected", "--requirepass", "e2e"); err != nil {
 		t.Fatal(err)
@@ -47,7 +46,7 @@ func TestKustomizeWithoutPolicyAPI(t *testing.T) {
 	}
 	h.kubectl("wait", "--for=condition=Complete", "--timeout=1m", "job/job", "job/cronjob")
 	h.kubectl("rollout", "status", "--timeout=1m", "deployment/leader")
-	if leaders := h.awaitLog("leader", "leading with fencing token", 1); len(leaders) != 1 {
+	if leaders := h.awaitLog("leader", leaderMessage, 1); len(leaders) != 1 {
 		t.Errorf("leaders = %q, want exactly one", leaders)
 	}
 

@@ -10,13 +10,22 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// installForLeases installs a release that keeps the scenario's locks in the Leases of the
-// namespace of release. It has the scenario's name, and is removed when the test ends.
-func installForLeases(s, release *scenario) helm {
+// leasesPerNamespace is the chart value that keeps each namespace's Leases in that namespace.
+const leasesPerNamespace = "store.kubernetes.leaseNamespace=$(POD_NAMESPACE)"
+
+// installForLeases installs a release that keeps the scenario's locks in Leases, by default in
+// the namespace of release. It has the scenario's name, and is removed when the test ends.
+func installForLeases(s, release *scenario, overrides ...string) helm {
+	s.Helper()
+	return installChartForLeases("../charts/locksidecar", s, release, overrides...)
+}
+
+func installChartForLeases(chart string, s, release *scenario, overrides ...string) helm {
 	s.Helper()
 	h := newHelm(release)
-	values := helm{scenario: s}.values("store.type=kubernetes", "store.kubernetes.namespaces={"+s.namespace+"}")
-	h.run(append([]string{"install", s.namespace, "../charts/locksidecar"}, values...)...)
+	store := []string{"store.type=kubernetes", "store.kubernetes.namespaces={" + s.namespace + "}"}
+	values := helm{scenario: s}.values(append(store, overrides...)...)
+	h.run(append([]string{"install", s.namespace, chart}, values...)...)
 	s.Cleanup(func() {
 		uninstall := exec.Command(h.program, "uninstall", s.namespace, "--kubeconfig", h.kubeconfig, "--namespace", h.namespace)
 		if out, err := uninstall.CombinedOutput(); err != nil {

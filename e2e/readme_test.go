@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,54 +8,83 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// kubernetesCommands captures the first code block after the README's Kubernetes heading.
-var kubernetesCommands = regexp.MustCompile("(?s)\n##+ [^\n]*Kubernetes[^\n]*\n.*?```\\w*\n(.*?)\n```")
+// shellBlock captures the commands in a page's code block.
+var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
+
+// commandsOf returns the shell commands in one section of a page.
+func commandsOf(t *testing.T, page, heading string) (script string) {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, section, _ := strings.Cut(string(text), "\n"+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
+	for _, block := range shellBlock.FindAllStringSubmatch(section, -1) {
+		script += block[1]
+	}
+	if script == "" {
+		t.Fatalf("%s has no commands under %q", page, heading)
+	}
+	return script
+}
+
+// terminal runs scripts as a reader of the manual would, with the cluster's current context.
+type terminal struct {
+	*scenario
+	workDir, tools string
+}
+
+func newTerminal(s *scenario, workDir string) terminal {
+	s.Helper()
+	tools := s.buildTools(map[string]string{"helm": "helm.sh/helm/v4/cmd/helm", "kind": "sigs.k8s.io/kind", "kubectl": "./kubectl"})
+	return terminal{s, workDir, tools}
+}
+
+// run runs a script, which must succeed, and returns its output. It also works in a clean-up.
+func (term terminal) run(script string) string {
+	term.Helper()
+	command := exec.Command("bash", "-euxo", "pipefail", "-c", script)
+	command.Dir = term.workDir
+	command.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(term.tools, "kubeconfig"), "KIND_CLUSTER_NAME="+term.name,
+		"PATH="+term.tools+string(os.PathListSeparator)+os.Getenv("PATH"))
+	out, err := command.CombinedOutput()
+	if err != nil {
+		term.Fatalf("%v:\n%s", err, out)
+	}
+	return string(out)
+}
+
+// uninstallChart removes the release that the manual installs.
+const uninstallChart = `
+	helm uninstall locksidecar --namespace locksidecar --ignore-not-found --wait
+	kubectl delete --ignore-not-found namespace locksidecar`
 
 // TestReadmeCommands runs the README's Kubernetes commands in a shell. Test images
 // stand in for the images that the commands do not build.
 func TestReadmeCommands(t *testing.T) {
 	skipIfShort(t)
-	s := newScenario(t, "readme")
+	s := getCluster(t).newScenario(t, "readme")
 	s.loadExampleImages()
-	text, err := os.ReadFile("../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	term := newTerminal(s, "..")
+	defer term.run(`
+		kubectl delete --ignore-not-found --now pod/demo job/first-run
+		kubectl delete --ignore-not-found -f examples/kubernetes/without-chart.yaml -f examples/kubernetes/cronjob-without-chart.yaml
+		kubectl delete leases --all` + uninstallChart)
 
-	match := kubernetesCommands.FindStringSubmatch(string(text))
-	if match == nil {
-		t.Fatal("the README has no commands for Kubernetes")
-	}
+	term.run(commandsOf(t, "../README.md", "## On Kubernetes"))
 
-	bin := s.buildTools(map[string]string{"helm": "helm.sh/helm/v4/cmd/helm", "kind": "sigs.k8s.io/kind", "kubectl": "./kubectl"})
-	shell := func(ctx context.Context, script string) (string, error) {
-		command := exec.CommandContext(ctx, "bash", "-euxo", "pipefail", "-c", script)
-		command.Dir = ".."
-		command.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(bin, "kubeconfig"), "KIND_CLUSTER_NAME="+s.name,
-			"PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"))
-		out, err := command.CombinedOutput()
-		return string(out), err
+	term.run("kubectl wait --for=condition=Complete --timeout=1m job/first-run")
+	leases := term.run("kubectl get leases --namespace default")
+	for _, holder := range []string{"locksidecar/default/my-app-", "locksidecar/default/demo"} {
+		verify.Contains(t, "the namespace's Leases", leases, holder)
 	}
-
-	t.Cleanup(func() {
-		if out, err := shell(context.Background(), `helm uninstall locksidecar --namespace locksidecar --wait
-			kubectl delete --namespace default --ignore-not-found --now pod/demo cronjob/nightly-report job/one job/two deployment/redis service/redis
-			kubectl delete --ignore-not-found namespace locksidecar`); err != nil {
-			t.Errorf("clean-up failed: %v\n%s", err, out)
-		}
-	})
-
-	out, err := shell(t.Context(), match[1]+`
-		kubectl apply --namespace default -f examples/kubernetes/cronjob.yaml
-		for run in one two; do kubectl create job --namespace default --from=cronjob/nightly-report $run; done
-		for run in one two; do kubectl wait --namespace default --for=condition=Complete --timeout=2m job/$run; done
-		kubectl logs --namespace default --selector app=nightly-report --container app --tail=-1
-		helm test locksidecar --namespace locksidecar`)
-	if err != nil || strings.Count(out, "reporting with fencing token ") != 1 {
-		t.Errorf("error = %v, want none, and exactly one report in the output:\n%s", err, out)
-	}
+	term.run("helm test locksidecar --namespace locksidecar") // it can be repeated
 }
 
 // toolsMutex keeps parallel scenarios from writing the same files at once.
