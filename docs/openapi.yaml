@@ -1139,11 +1139,13 @@ paths:
       parameters:
         - name: id
           in: query
-          description: The ID of the run. It is required, in the query string or in the body.
+          required: true
+          description: The ID of the run.
           schema: {type: string, minLength: 1}
         - name: fencing_token
           in: query
-          description: The fencing token of the run's grant of the job's key, which orders the runs. It is required too.
+          required: true
+          description: The fencing token of the run's grant of the job's key, which orders the runs.
           schema: {$ref: '#/components/schemas/FencingToken'}
         - name: keep
           in: query

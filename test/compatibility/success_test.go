@@ -22,7 +22,10 @@ func TestLastSuccessBesideEarlierVersions(t *testing.T) {
 		verify.Equal(t, "output of the first run", exec(current, newSidecar.client(), "--id=first", "--keep=366d"), "")
 		verify.Equal(t, "output of the second run", exec(current, store.settings, "--id=second", "--direct"), "")
 		verify.Equal(t, "output of the third run", exec(current, newSidecar.client(), "--id=third"), "")
-		verify.Contains(t, "status", current.mustRun(t, newSidecar.client(), monitor...), "third", newSidecar.pod)
+
+		status := current.mustRun(t, newSidecar.client(), monitor...)
+		verify.Contains(t, "status", status, "third")
+		verify.Contains(t, "status", status, newSidecar.pod)
 
 		got := oldSidecar.must(t, http.StatusOK, "GET", "/locks?all=true").keys()
 		if want := []string{"report@first", "report@second", "report@third"}; !slices.Equal(got, want) {
