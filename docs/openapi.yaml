@@ -1073,7 +1073,7 @@ paths:
               schema: {$ref: '#/components/schemas/ShellLines'}
               examples: {problem: {$ref: '#/components/examples/PlainProblem'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Forbidden'}
+        '403': {$ref: '#/components/responses/ForbiddenHost'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '414': {$ref: '#/components/responses/KeyTooLong'}
         '415': {$ref: '#/components/responses/MediaType'}
