@@ -115,7 +115,7 @@ func TestScanNeedsOnlyMajority(t *testing.T) {
 
 		wantWithin(t, 0, func() {
 			if page, err := s.Scan(p.context(), ""); err != nil || page.Next != "" || !slices.Contains(page.Keys, key) {
-				t.Errorf("Scan = %q, %v; want a last page with %q", page, err, key)
+				t.Errorf("Scan = %+v, %v; want a last page with %q", page, err, key)
 			}
 		})
 	})
