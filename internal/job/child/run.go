@@ -8,7 +8,8 @@
 //
 // The holder sends lease updates to the supervisor. The supervisor enforces the
 // deadline, even if the holder is killed or paused. If the supervisor is killed, the
-// holder kills the remaining processes.
+// holder kills the remaining processes. If both are killed, Linux kills the command's
+// process group.
 //
 // Outside Linux, only the command's process group is tracked.
 package child

@@ -216,6 +216,27 @@ func TestKillingSupervisorSparesInheritedChildren(t *testing.T) {
 	}
 }
 
+func TestProcessGroupDiesIfHolderAndSupervisorAreKilled(t *testing.T) {
+	t.Parallel()
+	s := sh(`trap "" HUP IO; trap "echo forwarded" USR1; sleep 1000 & echo $!; wait; wait`).start(t)
+	worker := s.out.pids(1)[0]
+	supervisor := s.supervisor()
+
+	// Signals are forwarded only after the supervisor has finished starting the command.
+	s.signal(syscall.SIGUSR1)
+	verify.Equal(t, "output", s.out.next(), "forwarded")
+
+	// Neither may react to the other's death.
+	s.signal(syscall.SIGSTOP)
+	verify.Eventually(t, "the holder is stopped", func() bool { return stopped(s.Process.Pid) })
+	kill(t, supervisor, syscall.SIGKILL)
+	verify.Eventually(t, "the supervisor is dead", func() bool { return !alive(supervisor) })
+	s.signal(syscall.SIGKILL)
+	s.reports.next()
+
+	verify.Eventually(t, "the command's child is dead", func() bool { return !alive(worker) })
+}
+
 func TestCommandDoesNotStartWithExpiredLease(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

@@ -15,6 +15,8 @@ import (
 
 func adoptOrphans() error { return nil }
 
+func killGroupAtExit(int) error { return nil }
+
 func processAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // suspendSelf suspends this process until it receives SIGCONT. It sleeps because
