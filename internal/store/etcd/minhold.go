@@ -5,9 +5,12 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/locksidecar/locksidecar/internal/store"
 )
 
 const (
@@ -19,6 +22,9 @@ const (
 	// step. With authentication, it also checks them all for each new one. The revision counts
 	// the writes of all processes.
 	revisionsPerLease = 1024
+
+	// successGroups is the number of leases for the last successes of one interval.
+	successGroups = 64
 )
 
 // minHoldLease returns a lease for the tombstone of a minimum hold that ends at until.
@@ -30,9 +36,9 @@ const (
 //
 // The result has only an ID, so it is never reused for a lock. No release revokes or renews
 // the lease of a tombstone.
-func (s *Store) minHoldLease(ctx context.Context, until time.Time) (lease, error) {
+func (s *Store) minHoldLease(ctx context.Context, key store.Key, until time.Time) (lease, error) {
 	needed := time.Until(until)
-	id, expiry := planSharedLease(s.config.KeyPrefix, until, needed, s.cluster.revision.Load())
+	id, expiry := planSharedLease(s.config.KeyPrefix, until, needed, s.leaseGroup(key))
 
 	left, err := s.sharedLeases.do(ctx, id, func(ctx context.Context) (time.Duration, error) {
 		return s.leases.grantIfAbsent(ctx, id, expiry)
@@ -46,8 +52,19 @@ func (s *Store) minHoldLease(ctx context.Context, until time.Time) (lease, error
 	return lease{id: l.id}, err
 }
 
+// leaseGroup divides the minimum holds of one interval among several leases.
+//
+// The group of a last success does not follow the revision. Each run replaces it, so every run
+// on a busy cluster would leave an empty lease for a month.
+func (s *Store) leaseGroup(key store.Key) int64 {
+	if key.IsSuccessKey() {
+		return -1 - int64(crc32.ChecksumIEEE([]byte(key))%successGroups)
+	}
+	return s.cluster.revision.Load() / revisionsPerLease
+}
+
 // planSharedLease returns the ID and the expiry of the lease for a minimum hold.
-func planSharedLease(prefix string, until time.Time, length time.Duration, revision int64) (id int64, expiry time.Time) {
+func planSharedLease(prefix string, until time.Time, length time.Duration, group int64) (id int64, expiry time.Time) {
 	// Powers of two give holds of a similar length the same intervals.
 	interval := time.Second
 	for 2*interval <= length/minHoldIntervals {
@@ -56,7 +73,7 @@ func planSharedLease(prefix string, until time.Time, length time.Duration, revis
 	end := until.Truncate(interval).Add(interval)
 
 	// etcd can refuse a write if its lease has keys under a prefix that the user may not write.
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %d %d", prefix, interval, end.Unix(), revision/revisionsPerLease))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %d %d", prefix, interval, end.Unix(), group))
 	id = int64(binary.BigEndian.Uint64(sum[:])>>1 | 1)
 
 	// The leases of one interval expire at different times in the next.

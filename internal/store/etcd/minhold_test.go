@@ -40,6 +40,21 @@ func TestMinHoldsShareLeasesAcrossProcesses(t *testing.T) {
 	}
 }
 
+// Each run replaces its job's last success, and the lease of the replaced one stays for a month.
+func TestLastSuccessesOfAJobShareALeaseOnABusyCluster(t *testing.T) {
+	t.Parallel()
+	s := open(t, Config{}, startSingle(t))
+	awaitReady(t, s)
+	key := store.Key("report").SuccessKeys()[0]
+	until := time.Now().Add(33 * 24 * time.Hour)
+
+	first := must[lease](t)(s.minHoldLease(t.Context(), key, until))
+	s.cluster.revision.Add(revisionsPerLease)
+	second := must[lease](t)(s.minHoldLease(t.Context(), key, until))
+
+	verify.Equal(t, "lease of the second success", second.id, first.id)
+}
+
 func TestDeletingAMinHoldKeepsTheOthersOfItsLease(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{}, startSingle(t))
@@ -65,10 +80,10 @@ func TestMinHoldAvoidsASharedLeaseThatExpiresEarly(t *testing.T) {
 
 	// A process whose clock is an hour ahead has granted the lease.
 	until := time.Now().Add(24 * time.Hour)
-	id, _ := planSharedLease("", until, 24*time.Hour, s.cluster.revision.Load())
+	id, _ := planSharedLease("", until, 24*time.Hour, s.leaseGroup("job@1"))
 	must[lease](t)(s.leases.grantID(t.Context(), id, 23*3600))
 
-	l := must[lease](t)(s.minHoldLease(t.Context(), until))
+	l := must[lease](t)(s.minHoldLease(t.Context(), "job@1", until))
 	response := must[*clientv3.LeaseTimeToLiveResponse](t)(newClient(t, member).TimeToLive(t.Context(), clientv3.LeaseID(l.id)))
 	verify.AtLeast(t, "TTL of the lease", int(response.GrantedTTL), int(time.Until(until).Seconds()))
 }
@@ -76,9 +91,9 @@ func TestMinHoldAvoidsASharedLeaseThatExpiresEarly(t *testing.T) {
 func TestSharedLeaseExpiresSoonAfterTheMinHold(t *testing.T) {
 	now := time.Now()
 	for length := time.Millisecond; length < 400*24*time.Hour; length += length / 3 {
-		for revision := range int64(20) {
+		for group := range int64(20) {
 			until := now.Add(length)
-			_, expiry := planSharedLease("lock:", until, length, revision*revisionsPerLease)
+			_, expiry := planSharedLease("lock:", until, length, group)
 
 			if late, limit := expiry.Sub(until), max(time.Second, length/32); late < 0 || late > limit {
 				t.Fatalf("the lease of a hold of %v expires %v after it, want 0 to %v", length, late, limit)
@@ -98,7 +113,7 @@ func TestSharedLeasesAreSmallAndExpireAtDifferentTimes(t *testing.T) {
 		byTTL := make(map[time.Duration]int) // an election restarts the TTLs
 		for i := range int64(records) {
 			now := start.Add(duration / records * time.Duration(i))
-			id, expiry := planSharedLease("lock:", now.Add(keep), keep, 2*i)
+			id, expiry := planSharedLease("lock:", now.Add(keep), keep, 2*i/revisionsPerLease)
 			keys[id]++
 			if keys[id] == 1 {
 				byExpiry[expiry.Unix()]++

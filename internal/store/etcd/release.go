@@ -99,7 +99,7 @@ func (c *claim) deleteEntry(ctx context.Context) (next store.Token, err error) {
 // time, any claim may delete the tombstone. Otherwise the tombstone expires with its
 // lease.
 func (c *claim) leaveTombstone(ctx context.Context, until time.Time) error {
-	l, err := c.store.minHoldLease(ctx, until)
+	l, err := c.store.minHoldLease(ctx, c.spec.Key, until)
 	if err != nil {
 		return err
 	}
