@@ -45,6 +45,9 @@ func missingSettingsError(cmd *cobra.Command, key store.Key) error {
 		"For a systemd service:",
 		"  sudo systemd-run --pty --quiet --collect -p EnvironmentFile=/etc/locksidecar.env locksidecar "+arguments,
 	)
+	if running.Backend == "" {
+		lines = append(lines, "If you use exec --direct, set the same variables as for that, such as LOCKSIDECAR_REDIS_ADDRS or LOCKSIDECAR_POSTGRES_URL.")
+	}
 	return exitErrorf(exitConfig, "%s", strings.Join(lines, "\n"))
 }
 

@@ -59,6 +59,19 @@ func nextForStoredState(cmd *cobra.Command, key string, info api.LockInfo) strin
 	return suggest(cmd, "wait", "", "--store") + "  # reports the store's state"
 }
 
+// nextForFreeKey suggests no exec for a job, because a plain exec would ignore its done records.
+// success is nil if none is known.
+func nextForFreeKey(cmd *cobra.Command, key string, info api.LockInfo, success *api.Success) string {
+	if cmd.Flags().Changed("id") {
+		job, _, _ := store.Key(key).SplitRun()
+		return suggest(cmd, "status", string(job)) + "  # shows the last success; done records expire"
+	}
+	if success != nil {
+		return suggest(cmd, "status", key, "--id="+success.ID) + "  # shows whether that run can be repeated"
+	}
+	return nextForStoredState(cmd, key, info)
+}
+
 func nextForRefusal(cmd *cobra.Command, refusal *api.Refusal) string {
 	switch refusal.Code {
 	case "too_many_locks":

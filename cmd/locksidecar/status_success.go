@@ -106,14 +106,16 @@ func checkLastSuccess(ctx context.Context, cmd *cobra.Command, sidecar *cli.Clie
 
 func checkAge(success *api.Success, within time.Duration) error {
 	if success == nil {
-		return exitErrorf(exitFailure, "no success is recorded; exec records one with --cron, or with --id unless the lock is shared")
+		return exitErrorf(exitFailure, "no success is recorded; check the job's log, the key and the store's settings\n"+
+			"exec records a success only with --cron, or with --id unless the lock is shared.")
 	}
 
 	switch age := duration.Millis(success.AgeMS); {
 	case age < -maxFutureSuccess:
 		return exitErrorf(exitUnavailable, "the last success is %s in the future; check the clocks of the store and the sidecars", duration.Format(-age))
 	case age > within:
-		return exitErrorf(exitFailure, "the job has not succeeded within %s; its last success was %s ago", duration.Format(within), duration.Format(age))
+		return exitErrorf(exitFailure, "the job has not succeeded within %s; its last success was %s ago; check the scheduler and the job's log",
+			duration.Format(within), duration.Format(age))
 	}
 	return nil
 }

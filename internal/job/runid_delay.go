@@ -2,6 +2,7 @@ package job
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/base/duration"
@@ -23,7 +24,19 @@ const (
 	zoneOffsetStep = 30 * time.Minute
 )
 
-const zoneAdvice = "put the scheduler's zone before the expression, as in CRON_TZ=Europe/Berlin"
+const (
+	zoneAdvice  = "put the scheduler's zone before the expression, as in CRON_TZ="
+	exampleZone = "Europe/Berlin"
+)
+
+// zoneNameOrExample returns the name of the host's zone, which Go knows only if TZ contains it.
+func zoneNameOrExample(host *time.Location) string {
+	name := host.String()
+	if name == "Local" || strings.HasPrefix(name, "/") {
+		return exampleZone
+	}
+	return name
+}
 
 // tickOfStart returns the latest tick, or the next one if that is imminent.
 func tickOfStart(schedule *cron.Schedule, began time.Time) time.Time {
@@ -64,12 +77,12 @@ func (r *runID) judgeLateStart(began, doneBegan time.Time, host *time.Location) 
 
 	switch {
 	case r.schedule.DefaultsToUTC() && r.fitsTick(r.schedule.In(host), began):
-		return lateStart{delay + ", but on time in the host's time zone; --cron is in UTC, so " + zoneAdvice, true}
+		return lateStart{delay + ", but on time in the host's time zone; --cron is in UTC, so " + zoneAdvice + zoneNameOrExample(host), true}
 	case r.maxDelay != nil:
 		return lateStart{fmt.Sprintf("%s, later than --max-delay (%s), so check the expression and time zone (CRON_TZ) of --cron",
 			delay, duration.Format(*r.maxDelay)), true}
 	case r.schedule.DefaultsToUTC() && r.areTwoTicksInSomeZone(doneBegan, began):
-		return lateStart{delay + ", but in another time zone it is on time for a later tick; --cron is in UTC, so " + zoneAdvice, true}
+		return lateStart{delay + ", but in another time zone it is on time for a later tick; --cron is in UTC, so " + zoneAdvice + exampleZone, true}
 	}
 	return lateStart{delay + ", so if a scheduler started it, check the expression and time zone (CRON_TZ) of --cron, or set --max-delay", false}
 }
