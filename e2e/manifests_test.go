@@ -34,6 +34,7 @@ func (h helm) applyAsTeam(path string) {
 
 // Two applications use the manifest in one namespace, as its comment describes.
 func TestManifestWithoutChart(t *testing.T) {
+	skipIfShort(t)
 	h := newTeam(t, "one-manifest")
 	first := filepath.Join(examples, "without-chart.yaml")
 	text, err := os.ReadFile(first)
@@ -61,6 +62,7 @@ func TestManifestWithoutChart(t *testing.T) {
 
 // Two Jobs of the CronJob each run once, although each has two pods.
 func TestCronJobWithoutChart(t *testing.T) {
+	skipIfShort(t)
 	h := newTeam(t, "direct")
 	h.applyAsTeam(filepath.Join(examples, "cronjob-without-chart.yaml"))
 
