@@ -71,6 +71,24 @@ func TestApplicationsWithoutPatchKeepTheirPermissions(t *testing.T) {
 	}
 }
 
+// A base can leave the accounts to its overlays, which still refer to the RoleBinding as locksidecar.
+func TestOverlayNamesTheAccounts(t *testing.T) {
+	t.Parallel()
+	binding := documented(t, "kind: RoleBinding")
+	withoutSubjects, _, _ := strings.Cut(binding, "subjects:")
+	for _, subjects := range []string{"", "subjects: []", "subjects: [{kind: ServiceAccount, name: other}]"} {
+		built := kustomize(t, map[string]string{
+			"base/binding.yaml":       withoutSubjects + subjects,
+			"base/kustomization.yaml": "{resources: [binding.yaml], components: [../locksidecar, ../locksidecar/kubernetes-store]}",
+			"accounts.yaml":           binding,
+			"kustomization.yaml":      "{namespace: shop, resources: [base], patches: [{path: accounts.yaml}]}",
+		})
+		if diff := cmp.Diff(map[string][]string{"shop": {"default"}}, boundSubjects(built)); diff != "" {
+			t.Errorf("permissions for a base with %q (-want +got):\n%s", subjects, diff)
+		}
+	}
+}
+
 func TestComponentLeavesOtherRoleBindings(t *testing.T) {
 	t.Parallel()
 	binding := strings.Replace(documented(t, "kind: RoleBinding"), "{name: locksidecar}", "{name: locksidecar-own}", 1)

@@ -4,7 +4,9 @@ apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
   - role.yaml
+  - placeholder-subject.yaml
 transformers:
   - add-token.yaml
+  - add-placeholder-subject.yaml
   - choose-binding-name.yaml
   - rename-binding.yaml

@@ -6,6 +6,18 @@ metadata: {name: copy-subject}
 target: {kind: RoleBinding, name: locksidecar}
 patch: |
   - {op: copy, from: /subjects/0/name, path: /locksidecarName}
+  - {op: test, path: /subjects/-1/kind, value: Placeholder}
+  - {op: remove, path: /subjects/-1}
+---
+apiVersion: builtin
+kind: PatchTransformer
+metadata: {name: remove-placeholder-subject}
+target: {kind: PlaceholderSubject}
+patch: |
+  $patch: delete
+  apiVersion: locksidecar.io/v1
+  kind: PlaceholderSubject
+  metadata: {name: accounts}
 ---
 apiVersion: builtin
 kind: PrefixTransformer
