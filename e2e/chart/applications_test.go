@@ -137,3 +137,25 @@ func TestMoveFromComponentToChart(t *testing.T) {
 		})
 	}
 }
+
+// The plain manifest has no label, and a key prefix of its own.
+func TestMoveBetweenOwnSidecarAndChart(t *testing.T) {
+	t.Parallel()
+	const (
+		sidecar = "spec: {initContainers: [{name: locksidecar, restartPolicy: Always}]}"
+		place   = "Leases in the namespace shop, with the key prefix 'my-app:'"
+	)
+	c := installed(t, ownLeases())
+	plain := workloads(pod(t, "{metadata: {labels: {}}, "+sidecar+"}"))
+	labelled := workloads(pod(t, sidecar))
+	without := workloads(pod(t, "metadata: {labels: {}}"))
+
+	for i, injected := range workloads(pod(t, "", "key-prefix", "my-app:")) {
+		for _, own := range []runtime.Object{plain[i], labelled[i]} {
+			c.update(t, own, injected).checkWarning(t, place)
+			c.update(t, injected, own).checkWarning(t, place)
+			c.update(t, own, plain[i]).checkWarning(t, "")
+		}
+		c.update(t, injected, without[i]).checkWarning(t, "")
+	}
+}

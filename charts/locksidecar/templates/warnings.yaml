@@ -1,28 +1,35 @@
 {{- if and (include "locksidecar.enabled" .) .Values.guard.enabled }}
 {{- $annotations := include "locksidecar.annotations" .Values | fromYaml }}
 {{- $moves := pick $annotations "store" "key-prefix" }}
+{{- $labelled := `.?metadata.?labels[?"locksidecar.io/inject"].orValue("") == "true"` }}
+{{- $oldPod := `(request.kind.kind == "CronJob" ? dyn(oldObject).spec.jobTemplate.spec.template : dyn(oldObject).spec.template)` }}
+{{- /* A workload that gets a sidecar of its own can drop the label in the same change. */}}
+{{- $hasSidecar := `(POD.spec.containers + POD.spec.?initContainers.orValue([])).exists(c, c.name == "locksidecar")` }}
+{{- $when := printf "POD%s || oldObject != null && %s%s && %s" $labelled $oldPod $labelled $hasSidecar }}
 {{- $risk := "Running pods keep the old value, so an old and a new pod can hold the same lock. Stop the old pods before new ones start; see docs/kubernetes.md#change-the-store" }}
 # Warns if a workload moves its locks, replaces its sidecar, selects a store with a label,
 # may not use its store's Leases, or loses its pod-level requests.
 # guard.advice does not apply, because Deny would make a planned move impossible.
-{{- include "locksidecar.policy" (dict "release" . "name" "store" "failurePolicy" "Ignore" "actions" (list "Warn" "Audit") "namespaces" .Values.injector.namespaceSelector) }}
+{{- include "locksidecar.policy" (dict "release" . "name" "store" "when" $when "failurePolicy" "Ignore" "actions" (list "Warn" "Audit") "namespaces" .Values.injector.namespaceSelector) }}
     - name: old_pod
       expression: >-
-        oldObject == null ? variables.pod : request.kind.kind == "CronJob" ? dyn(oldObject).spec.jobTemplate.spec.template : dyn(oldObject).spec.template
+        oldObject == null ? variables.pod : {{ $oldPod }}
     - name: was_injected
-      expression: variables.old_pod.?metadata.?labels[?"locksidecar.io/inject"].orValue("") == "true"
+      expression: variables.old_pod{{ $labelled }}
     - name: had_sidecar
       expression: >-
-        (variables.old_pod.spec.containers + variables.old_pod.spec.?initContainers.orValue([])).exists(c, c.name == "locksidecar")
+        {{ replace "POD" "variables.old_pod" $hasSidecar }}
+    - name: injected # 0 if the old pods have the injected sidecar, and 1 if the new ones do
+      expression: "variables.has_sidecar ? 0 : 1"
     {{- range $name, $annotation := $moves }}
     - name: {{ snakecase $name }} # the old and the new value
       expression: >-
-        [dyn(variables.old_pod), dyn(variables.pod)].map(p, p.metadata.?annotations[?"locksidecar.io/{{ $name }}"]
+        [dyn(variables.old_pod), dyn(variables.pod)].map(p, p.?metadata.?annotations[?"locksidecar.io/{{ $name }}"]
           .or(namespaceObject.metadata.?annotations[?"locksidecar.io/{{ $name }}"]).orValue({{ first $annotation | toJson }}))
     {{- end }}
     - name: label
       expression: >-
-        variables.pod.metadata.?annotations[?"status.locksidecar.io/ignored-store-label"].or(variables.pod.metadata.labels[?"locksidecar.io/store"]).orValue("")
+        variables.pod.?metadata.?annotations[?"status.locksidecar.io/ignored-store-label"].or(variables.pod.?metadata.?labels[?"locksidecar.io/store"]).orValue("")
     # A pod-level request defaults to the pod's limit only while no container has a request.
     - name: lost_requests
       expression: >-
@@ -55,7 +62,8 @@
     - expression: variables.had_sidecar == variables.has_sidecar || !variables.had_sidecar && !variables.was_injected
       messageExpression: >-
         "this change switches between the workload's own sidecar and the injected one, which keeps its locks in " +
-        ({{ toJson $places }}[variables.store[1]] + ", with the key prefix '" + variables.key_prefix[1] + "'").replace("$(POD_NAMESPACE)", request.namespace) +
+        ({{ toJson $places }}[variables.store[variables.injected]] + ", with the key prefix '" + variables.key_prefix[variables.injected] + "'")
+          .replace("$(POD_NAMESPACE)", request.namespace) +
         ". If the workload's own sidecar keeps them elsewhere, an old and a new pod can hold the same lock; see docs/deploy/kustomize.md#move-to-the-chart"
     {{- end }}
     - expression: variables.label == "" || variables.label.matches({{ include "locksidecar.storeIDPattern" . }})
@@ -64,7 +72,7 @@
     {{- range $name, $_ := $moves }}
     {{- $values := print "variables." (snakecase $name) }}
     - expression: >-
-        !variables.was_injected || {{ $values }}[0] == {{ $values }}[1]
+        !variables.was_injected || variables.had_sidecar || variables.has_sidecar || {{ $values }}[0] == {{ $values }}[1]
       messageExpression: >-
         "changing locksidecar.io/{{ $name }} from '" + {{ $values }}[0] + "' to '" + {{ $values }}[1] + "' moves this workload's locks. {{ $risk }}"
     {{- end }}
