@@ -86,6 +86,7 @@ func TestInvalidValues(t *testing.T) {
 		"a guard that a cluster inherits":    {minimal().with("redis.restartGuard", "30s").with("stores.orders.mode", "cluster"), "stores.orders.restartGuard cannot be set with stores.orders.mode=cluster"},
 		"an error that a store inherits":     {minimal().with("redis.tls.certKey", "tls.crt").with("stores.a.db", 1), "redis.tls.certKey and"},
 		"Leases for nobody":                  {values{}.with("store.type", "kubernetes"), "--set 'store.kubernetes.namespaces={default}'"},
+		"Leases as the guide installs them":  {values{}.with("store.type", "kubernetes"), "--set 'store.kubernetes.leaseNamespace=$(POD_NAMESPACE),locks.ttl=2m'"},
 		"a misspelt Lease namespace":         {leases().with("store.kubernetes.leaseNamespace", "$(NAMESPACE)"), "leaseNamespace"},
 		"a prefix that no Lease can have":    {leases().with("locks.keyPrefix", "Shop/"), "locks.keyPrefix starts the names of Leases"},
 		"a store in extraEnv":                {minimal().with("extraEnv.LOCKSIDECAR_STORE", "kubernetes"), "Set store.type"},

@@ -119,6 +119,19 @@ func TestNotesWarnAboutSharedLeases(t *testing.T) {
 	}
 }
 
+func TestNotesNameTheStoresThatNamespacesShare(t *testing.T) {
+	t.Parallel()
+	for want, v := range map[string]values{
+		"Each namespace has its own locks.\n":                          ownLeases(),
+		"Each namespace has its own locks, except in the store orders": ownLeases().with("stores.orders.addresses", []any{"redis:6379"}),
+		"Locks are shared across namespaces":                           leases(),
+	} {
+		if notes := helmTemplate(t, loadChart(t, chartDir), v)[notesFile]; !strings.Contains(notes, want) {
+			t.Errorf("got notes\n%s\nwant %q", notes, want)
+		}
+	}
+}
+
 func TestUpgradeWithReusedValuesMovesNoLease(t *testing.T) {
 	t.Parallel()
 	const storeID = "default-eb36fb49" // the label that version 0.4.0 gives its policy and pods with these values
