@@ -11,3 +11,5 @@ configMapGenerator:
 secretGenerator:
   - name: locksidecar
     literals: [password=e2e]
+images:
+  - {name: ghcr.io/locksidecar/locksidecar, newName: locksidecar, newTag: dev}
