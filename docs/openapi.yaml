@@ -1238,7 +1238,7 @@ paths:
       operationId: getHolders
       summary: Get or watch the holders of a lock
       description: |
-        Returns the holders in all pods. With `Accept: text/event-stream`, sends the current state and then each
+        Returns the holders on all sidecars. With `Accept: text/event-stream`, sends the current state and then each
         change, with a keep-alive comment every 10 s.
 
         The result is advisory: it can lag and can skip short-lived holders. To check your own lock, use
@@ -2733,7 +2733,7 @@ components:
           description: Null if there is no holder, or if another lock library holds the key
           oneOf: [{$ref: '#/components/schemas/Holder'}, {type: 'null'}]
         expires_in_ms: {type: [integer, 'null'], minimum: 0}
-        queue_length: {description: The number of waiters in all pods, type: [integer, 'null'], minimum: 0}
+        queue_length: {description: The number of waiters on all sidecars, type: [integer, 'null'], minimum: 0}
         holder_count:
           description: Only for a semaphore or shared lock. `holder` and `expires_in_ms` then describe one of the holders
           type: integer
@@ -2742,7 +2742,7 @@ components:
         shared: {$ref: '#/components/schemas/Shared'}
         done: {description: The minimum hold is the record of a successful run. Absent otherwise, const: true}
         transaction:
-          description: Only on PostgreSQL. The grant of `holder` has ended, but an open transaction still guards it
+          description: Only on PostgreSQL. The grant of `holder` has ended, but a transaction that has checked it is still open
           $ref: '#/components/schemas/Transaction'
         refusal: {description: Why a key without a known holder cannot be acquired, $ref: '#/components/schemas/Refusal'}
     Transaction:

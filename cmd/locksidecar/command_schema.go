@@ -21,7 +21,7 @@ func schemaCommand() *cobra.Command {
 		Short: "Print the SQL that prepares a PostgreSQL database",
 		Long: `Print the SQL that creates the PostgreSQL store's schema and grants its
 privileges. An administrator must run it if the sidecars' role may not create
-tables, or if an application with another role calls the guard function. The
+tables, or if an application with another role calls the function check. The
 roles must exist. Running the SQL again is safe, and creates what is missing.`,
 		Example: `  locksidecar schema --role shop | psql -v ON_ERROR_STOP=1 shop`,
 		Args:    cobra.NoArgs,
@@ -40,7 +40,7 @@ roles must exist. Running the SQL again is safe, and creates what is missing.`,
 	flags := cmd.Flags()
 	flags.StringVar(&schema, "schema", "", "`NAME` of the schema (default $"+schemaVariable+" or "+sidecar.DefaultPostgresSchema+")")
 	flags.StringVar(&role, "role", "locksidecar", "`ROLE` in the sidecars' URL, or a group that it belongs to")
-	flags.StringArrayVar(&applicationRoles, "app-role", nil, "`ROLE` that may call the guard function; can be repeated")
+	flags.StringArrayVar(&applicationRoles, "app-role", nil, "`ROLE` that may call the function check; can be repeated")
 	flags.Lookup("app-role").DefValue = "" // instead of []
 	return cmd
 }
