@@ -12,9 +12,10 @@ import (
 	"github.com/locksidecar/locksidecar/e2e/journal"
 )
 
-// workUntilStopped records its work in the journal. It runs under locksidecar exec.
+// workUntilStopped records its work in the journal. It runs under locksidecar exec, whose
+// SIGTERM can also end date.
 const workUntilStopped = `
-record() { echo "$(date +%s%N) $1 pool $LOCK_FENCING_TOKEN $HOSTNAME.1" >>"/journal/$HOSTNAME.log"; }
+record() { now=$(date +%s%N) && echo "$now $1 pool $LOCK_FENCING_TOKEN $HOSTNAME.1" >>"/journal/$HOSTNAME.log"; }
 trap 'record exit; exit' TERM
 record enter
 while :; do sleep 0.05; record beat; done
