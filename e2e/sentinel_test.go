@@ -106,11 +106,14 @@ func TestSentinelFailover(t *testing.T) {
 		s := newScenario(t, "s13-stale").startSentinels()
 		s.startPod("waiter", s.podSpec(s.worker()))
 		s.await(time.Minute, "the waiter has the lock", eventFrom(journal.Enter, "waiter", time.Time{}))
+
+		// If the replica knew that the holder waits, it could grant it the lock too.
+		s.onNode(t, s.pod("redis-1").Spec.NodeName, "iptables", "-w", "-I", "FORWARD", "-s", s.replica, "-d", s.master, "-p", "tcp", "--dport", "6379", "-j", "DROP")
+		s.onNode(t, s.pod("redis-1").Spec.NodeName, "iptables", "-w", "-I", "FORWARD", "-s", s.master, "-d", s.replica, "-p", "tcp", "--sport", "6379", "-j", "DROP")
+
 		s.startPod("holder", s.podSpec(s.worker("-ignore-loss")))
 		s.await(time.Minute, "the holder has started", eventFrom(journal.Start, "holder", time.Time{}))
 		s.awaitQueued("holder")
-		s.onNode(t, s.pod("redis-1").Spec.NodeName, "iptables", "-w", "-I", "FORWARD", "-s", s.replica, "-d", s.master, "-p", "tcp", "--dport", "6379", "-j", "DROP")
-		s.onNode(t, s.pod("redis-1").Spec.NodeName, "iptables", "-w", "-I", "FORWARD", "-s", s.master, "-d", s.replica, "-p", "tcp", "--sport", "6379", "-j", "DROP")
 		if out, err := s.execute(s.ctx(), s.namespace, "waiter", sidecarName, "/locksidecar", "unlock", "job"); err != nil {
 			t.Fatal(err, out)
 		}
