@@ -66,8 +66,29 @@ func (t *table) reportLossLocked(c *claim, cause Cause, endedAt clock.Instant) {
 	c.lossReported = true
 
 	t.cfg.Observer.Lost(cause)
-	log := t.cfg.Log.With("key", c.Key, "fence", c.Fence, "owner", c.Owner, "held_for", endedAt.Sub(c.GrantedAt), "cause", cause)
-	if c.state == stateReleasing {
+	loss := loggedLoss{claim: c, cause: cause, endedAt: endedAt, atRelease: c.state == stateReleasing}
+
+	// After the grace period, all locks must be released in 400 ms. Logging 10,000 of them
+	// would take a quarter of that.
+	if endedAt >= t.dropAt && !t.shutDown {
+		t.unloggedLosses = append(t.unloggedLosses, loss)
+		return
+	}
+	t.logLossLocked(loss)
+}
+
+// loggedLoss is what the log says about a loss.
+type loggedLoss struct {
+	claim     *claim
+	cause     Cause
+	endedAt   clock.Instant
+	atRelease bool // the release found it
+}
+
+func (t *table) logLossLocked(loss loggedLoss) {
+	c := loss.claim
+	log := t.cfg.Log.With("key", c.Key, "fence", c.Fence, "owner", c.Owner, "held_for", loss.endedAt.Sub(c.GrantedAt), "cause", loss.cause)
+	if loss.atRelease {
 		log.Error("lock lost: found at its release")
 	} else {
 		log.Error("lock lost")

@@ -1,10 +1,13 @@
 package locker_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -184,6 +187,22 @@ func TestShortShutdownRetriesEarlierReleases(t *testing.T) {
 		s.stop()
 		for i := range 50 {
 			e.wantFree(store.Key(fmt.Sprint(i)))
+		}
+	})
+}
+
+func TestShutdownReleasesLocksBeforeItLogsThem(t *testing.T) {
+	simulate(t, func(e *env, _, _ *sidecar) {
+		var log bytes.Buffer
+		s := e.startSidecar("c", func(c *locker.Config) {
+			c.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		})
+		s.acquire("k")
+		s.shutDown(locker.ModeDrop)
+
+		_, afterRelease, _ := strings.Cut(log.String(), `msg="lock released"`)
+		if !strings.Contains(afterRelease, "held_for=1.5s cause=shutdown") {
+			e.t.Errorf("log = %q, want the loss after the release", log.String())
 		}
 	})
 }

@@ -43,6 +43,7 @@ type table struct {
 	exitAt             clock.Instant // the deadline of a shutdown
 	shutDown           bool          // the shutdown has ended
 	dropped            []*claim      // released by the shutdown
+	unloggedLosses     []loggedLoss  // logged when the shutdown finishes
 	releasedInShutdown int           // released by clients during the shutdown
 }
 
