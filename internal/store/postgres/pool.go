@@ -73,6 +73,9 @@ func newPool(c *connector, setup func(context.Context, *pgx.Conn) error) (*pool,
 		ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 		defer cancel()
 		err := setup(ctx, conn)
+		if err == nil && inTransaction(conn) {
+			err = errInTransaction
+		}
 		p.backoff.record(err)
 		markReady(conn.PgConn())
 		return err
