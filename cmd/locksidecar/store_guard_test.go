@@ -2,6 +2,7 @@ package main
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
@@ -35,4 +36,33 @@ func TestRedlockSidecarObeysGuardOfOthers(t *testing.T) {
 	verify.Eventually(t, "/readyz has the warning", func() bool {
 		return strings.Contains(p.await(503, "", "GET /readyz").Body, "LOCKSIDECAR_REDIS_RESTART_GUARD=1h")
 	})
+}
+
+func TestReadingCommandsSetNoGuard(t *testing.T) {
+	t.Parallel()
+	for mode, count := range map[string]int{"single": 1, "redlock": 3} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Config{}.StartMany(t, count)
+			// Without an append-only file, strict mode accepts a server only with the guard.
+			c := commander{t: t, env: redlockSettings(servers, "REDIS_MODE="+mode, "REDIS_RESTART_GUARD=1h", "STRICT=true")}
+
+			c.want(exitNotAcquired, "status --direct k")
+			c.want(1, "status --direct k --succeeded-within 1h")
+			c.want(0, "ls --direct --all")
+			watch := c.start("watch", "--direct", "k")
+			watch.Await("free")
+			watch.Signal(syscall.SIGTERM)
+			for _, server := range servers {
+				verify.Equal(t, "keys of the guard", strings.Join(server.Keys("lock:#guard*"), " "), "")
+			}
+
+			// Once the guard is on, they report it, and do not ask for the setting that they have.
+			startPod(t, c.env...).awaitRefusal("k", "store_recovering")
+			status := c.want(exitNotAcquired, "status --direct k", "LOCKSIDECAR_REDIS_RESTART_GUARD")
+			if got := status.Stderr.String(); strings.Contains(got, "other sidecars") {
+				t.Errorf("stderr = %q, want no warning", got)
+			}
+		})
+	}
 }

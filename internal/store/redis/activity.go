@@ -13,7 +13,7 @@ const idleAfter = 11 * time.Second
 
 // activity pauses periodic requests while a store is not used, because some services bill each
 // command. Requests count as use, and so do the events of a subscription: its connection ends
-// when a server restarts or fails over.
+// when a server restarts or fails.
 type activity struct {
 	last    atomic.Int64 // a clock.Instant
 	resumed broadcast

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/base/clock"
+	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
@@ -75,6 +76,20 @@ func TestIdleStoreLeavesADemotedMaster(t *testing.T) {
 	servers[0].Do("REPLICAOF", "127.0.0.1", redistest.FreePort())
 	service.SetUpstream(servers[1].Addr())
 	hold(t, s)
+}
+
+// A master that is demoted during WAIT has already run the script.
+func TestIdleStoreDoesNotResendAScriptThatMayHaveRun(t *testing.T) {
+	t.Parallel()
+	s, proxy, server := openWithProxy(t, Config{})
+	mustRelease(t, hold(t, s), 0)
+	before := scriptCalls(proxy)
+
+	onCommand(proxy, "EVAL", replyWith("-UNBLOCKED force unblock from blocking operation, instance state changed\r\n"))
+	s.activity.last.Store(int64(clock.BootTime().Add(-idleAfter)))
+	wantFailure(t, errorOf(newClaim(s, "k").Acquire(t.Context(), 0)), store.ReasonUnavailable, uncertain)
+	wantExists(t, server, "lock:k", true)
+	verify.Equal(t, "script calls", scriptCalls(proxy)-before, 1)
 }
 
 func TestIdleClusterIsReloadedBeforeTheNextRequest(t *testing.T) {

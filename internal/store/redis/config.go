@@ -46,6 +46,10 @@ type Config struct {
 	// AdoptedGuard records that guard. The stores of one Redlock share it. It may be nil.
 	AdoptedGuard *AdoptedGuard
 
+	// OnlyReads promises that the store is asked for no lock. It then reports the restart
+	// guard, but neither turns it on nor starts its period.
+	OnlyReads bool
+
 	Log *slog.Logger
 }
 
