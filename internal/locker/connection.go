@@ -51,8 +51,8 @@ func (l *Locker) Acknowledge(key store.Key, h Handle) (Status, error) {
 	return l.table.acknowledge(key, h)
 }
 
-// AcknowledgeAll returns the same entries as List, and marks every held lock as known
-// to a client. See Acknowledge.
+// AcknowledgeAll returns the entries of List without the losses that no client can still
+// request, and marks every held lock as known to a client. See Acknowledge.
 func (l *Locker) AcknowledgeAll() []Entry {
 	defer l.flushJournal()
 	return l.table.acknowledgeAll()

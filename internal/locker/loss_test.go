@@ -24,7 +24,7 @@ func (e *env) breakLock(grant locker.Status) {
 	e.wantErr(err, nil)
 }
 
-func TestEachLossIsLoggedAndCountedOnce(t *testing.T) {
+func TestEachLossIsLoggedCountedAndListedOnce(t *testing.T) {
 	tests := map[string]struct {
 		want locker.Cause // empty if the lock was not lost
 		run  func(e *env, s *sidecar)
@@ -163,8 +163,45 @@ func TestEachLossIsLoggedAndCountedOnce(t *testing.T) {
 			if !slices.Equal(logged, want) || !slices.Equal(counted, want) {
 				e.t.Errorf("losses: logged %q and counted %q, want %q", logged, counted, want)
 			}
+
+			if test.want == locker.CauseBroken {
+				want = []locker.Cause{locker.CauseTaken}
+			}
+			if listed := listedLosses(s.List()); !slices.Equal(listed, want) {
+				e.t.Errorf("listed losses = %q, want %q", listed, want)
+			}
 		})
 	}
+}
+
+func listedLosses(entries []locker.Entry) (causes []locker.Cause) {
+	for _, entry := range entries {
+		if entry.State == locker.StateLost {
+			causes = append(causes, entry.Lost.Cause)
+		}
+	}
+	return causes
+}
+
+func TestListKeepsTheLatestReleasedLossesForTenMinutes(t *testing.T) {
+	simulate(t, func(e *env, s, _ *sidecar) {
+		var grants []locker.Status
+		for range 201 {
+			grant := s.acquire("k")
+			e.server.Wipe()
+			e.wantLostErr(s.releaseGrant(grant), locker.CauseGone)
+			grants = append(grants, grant)
+		}
+		wantEqual(e, "entries for clients", len(s.AcknowledgeAll()), 0)
+
+		e.advance(9 * time.Minute)
+		entries := s.List()
+		wantEqual(e, "losses after 9 minutes", len(listedLosses(entries)), 200)
+		wantEqual(e, "the oldest is listed", slices.ContainsFunc(entries, func(entry locker.Entry) bool { return entry.ID == grants[0].ID }), false)
+
+		e.advance(time.Minute)
+		wantEqual(e, "entries after 10 minutes", len(s.List()), 0)
+	})
 }
 
 func TestExpiryBetweenShutdownAndExitIsLeftToTheNextProcess(t *testing.T) {

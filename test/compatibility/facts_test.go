@@ -30,6 +30,8 @@ var intendedChanges = []struct {
 		"the route now accepts the parameter, so it reports an invalid value"},
 	{`TestHTTPAPI/0\.[12]\.0`, `\d+\. chunked with Content-Length: .*`,
 		"net/http lets Transfer-Encoding override Content-Length, as RFC 9112 allows"},
+	{`TestHTTPAPI/0\.[1-6]\.0`, `\d+\. GET /( as text| as a stream: event: snapshot)?: (locks\.lost|lost\.matching) = 0`,
+		"the status omitted a lost lock after its release, although the log and the metric counted it"},
 }
 
 // compareFacts collects the facts of a release and of the current version, and
