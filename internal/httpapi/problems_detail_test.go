@@ -19,3 +19,11 @@ func TestDetailShowsOnlyPublicCauses(t *testing.T) {
 		}
 	}
 }
+
+// In the last millisecond of a TTL, Redis refuses the lock, but reports that no time is left.
+func TestRefusalByAnExpiringHolderHasAReason(t *testing.T) {
+	refusal := &locker.HeldError{LockInfo: store.LockInfo{State: store.LockFree, Token: store.TokenFromStore("holder")}}
+	if got, want := problemOf(refusal).Detail, "its holder's TTL has just ended; retry"; got != want {
+		t.Errorf("detail = %q, want %q", got, want)
+	}
+}
