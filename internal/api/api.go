@@ -85,6 +85,7 @@ type Grant struct {
 	AckedReplicas int    `json:"acked_replicas,omitempty"` // only if the sidecar waits for replicas
 	HeldForMS     int64  `json:"held_for_ms"`
 	Renewals      int    `json:"renewals"`
+	WaitedMS      int64  `json:"waited_ms,omitempty"`    // only in the first event of a bound lock; rounded down
 	QueueLength   *int   `json:"queue_length,omitempty"` // only if requested and known
 	Sharing
 }

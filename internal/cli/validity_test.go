@@ -54,9 +54,13 @@ func TestValidityAfterAWait(t *testing.T) {
 				got := acquire().ValidUntil
 				elapsed := clock.BootTime().Sub(start)
 
-				// The error is at most the time that the call took, plus rounding.
+				// The error is at most the time that the call took, plus rounding. It can extend
+				// only a grant that is older than its request, which a sidecar never sends.
 				end := (<-written).Add(validFor)
-				low, high := end.Add(-2*time.Millisecond), end.Add(elapsed+2*time.Millisecond)
+				low, high := end.Add(-elapsed-2*time.Millisecond), end.Add(elapsed/1000+2*time.Millisecond)
+				if test.age > 0 {
+					low, high = end.Add(-2*time.Millisecond), high.Add(elapsed)
+				}
 				if test.getStatus != http.StatusOK {
 					low, high = start.Add(validFor), end
 				}
@@ -65,6 +69,26 @@ func TestValidityAfterAWait(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestWaitOfABoundLockCountsTowardsItsValidity(t *testing.T) {
+	const wait = 2 * transport.PromptResponse
+	written := make(chan clock.Instant, 1)
+	c := startServer(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet { // on a busy machine
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		time.Sleep(wait)
+		written <- clock.BootTime()
+		fmt.Fprintf(w, "event: held\ndata: {\"valid_for_ms\":1000,\"valid_until_boottime_ms\":5000,\"waited_ms\":%d}\n", wait.Milliseconds())
+	})
+
+	start := clock.BootTime()
+	got := mustBind(t, c, BindOptions{}).Grant.ValidUntil
+	if low, high := start.Add(wait-wait/1000+time.Second), (<-written).Add(time.Second); got < low || got > high {
+		t.Errorf("ValidUntil = %v, want %v to %v", got, low, high)
 	}
 }
 

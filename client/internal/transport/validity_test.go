@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 )
@@ -41,5 +43,54 @@ func TestSlowSidecarClockDoesNotShortenValidity(t *testing.T) {
 	}
 	if got, want := c.ValidUntil(latest)-now, 30*time.Second; got != want {
 		t.Errorf("validity = %v, want %v", got, want)
+	}
+}
+
+func TestMeasureClock(t *testing.T) {
+	// All times are milliseconds on our clock, since the request was sent.
+	const validForMS = 30_000
+	tests := map[string]struct {
+		waited, written, arrived int64 // of the grant
+		reread                   bool
+		rewritten, rearrived     int64 // of the second response; 0 if it fails
+		wantFrom                 int64 // the start of the validity
+	}{
+		"no wait":                    {0, 2, 4, false, 0, 0, 0},
+		"wait":                       {1000, 1002, 1004, false, 0, 0, 999},
+		"wait of an hour":            {3_600_000, 3_600_002, 3_600_004, true, 3_600_005, 3_600_006, 3_600_001},
+		"wait of an hour, no reread": {3_600_000, 3_600_002, 3_600_004, true, 0, 0, 3_596_400},
+		"sidecar without waited_ms":  {0, 1002, 1004, true, 1005, 1006, 1001},
+		"delayed grant":              {1000, 1002, 9000, true, 9000, 9000, 1002},
+		"delayed grant, no reread":   {1000, 1002, 9000, true, 0, 0, 999},
+		"two delayed responses":      {1000, 1010, 3000, true, 3010, 5000, 1000 + 4}, // 4 ms for drift
+		"delayed second request":     {1000, 1010, 3000, true, 8000, 8001, 999 + 7},
+		"our clock was suspended":    {5000, 1002, 1004, true, 0, 0, 0},
+	}
+	for name, test := range tests {
+		for _, aheadMS := range []int64{0, -900_000, 900_000} {
+			const sentAt = time.Hour
+			ours := func(ms int64) time.Duration { return sentAt + millis[time.Duration](ms) }
+			message := func(writtenMS int64) Validity {
+				return Validity{ValidForMS: validForMS, ValidUntilBoottimeMS: ours(writtenMS + aheadMS + validForMS).Milliseconds()}
+			}
+
+			now, reread := ours(test.arrived), false
+			granted := message(test.written)
+			c := MeasureClock(func() time.Duration { return now }, granted, sentAt, test.waited, func(_ context.Context, current *Validity) error {
+				reread = true
+				if test.rewritten == 0 {
+					return errors.New("no response")
+				}
+				*current = message(test.rewritten)
+				now = ours(test.rearrived)
+				return nil
+			})
+
+			gotFrom := (c.ValidUntil(granted) - sentAt).Milliseconds() - validForMS
+			if gotFrom != test.wantFrom || gotFrom > test.written || reread != test.reread {
+				t.Errorf("%s, sidecar's clock ahead by %d ms: valid from %d ms with reread = %t, want %d ms (at most %d) and %t",
+					name, aheadMS, gotFrom, reread, test.wantFrom, test.written, test.reread)
+			}
+		}
 	}
 }

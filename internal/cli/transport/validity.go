@@ -30,6 +30,9 @@ type Validity struct {
 	ValidUntilBoottimeMS int64 `json:"valid_until_boottime_ms"`
 }
 
+// writtenAtMS returns the time of the message on the sidecar's clock.
+func (v Validity) writtenAtMS() int64 { return v.ValidUntilBoottimeMS - v.ValidForMS }
+
 // Instant is a reading of our clock, in nanoseconds.
 type Instant interface{ ~int64 }
 
@@ -37,17 +40,17 @@ func millis[I Instant](n int64) I { return I(n) * I(time.Millisecond) }
 
 // SidecarClock converts the sidecar's deadlines to our clock.
 //
-// Each message gives an upper bound for the offset, which is too high by the message's
-// delay. The lowest bound applies, so a delayed message cannot extend a validity.
+// The first offset is a lower bound. Each event gives an upper bound, which is too high by
+// the event's delay. The offset rises towards it only as fast as the clocks can drift, so
+// a delayed event cannot extend a validity.
 type SidecarClock[I Instant] struct {
 	offset     I // our reading minus the sidecar's
 	measuredAt I // 0 before the first message
 }
 
-// Observe measures the offset with a message that arrived at the given time.
+// Observe measures the offset with a message, as if it was written at the given time.
 func (c *SidecarClock[I]) Observe(v Validity, at I) {
-	writtenAt := millis[I](v.ValidUntilBoottimeMS - v.ValidForMS)
-	offset := at - writtenAt
+	offset := at - millis[I](v.writtenAtMS())
 	if c.measuredAt != 0 {
 		drift := time.Duration(at-c.measuredAt).Abs() / driftDivisor
 		offset = min(offset, c.offset+I(drift))
@@ -63,25 +66,33 @@ func (c *SidecarClock[I]) ValidUntil(v Validity) I {
 }
 
 // MeasureClock measures the sidecar's clock with a grant that has just been read. The
-// request for it was sent at the given time. reread requests the grant's current validity.
-func MeasureClock[I Instant](now func() I, granted Validity, sentAt I, reread func(context.Context, *Validity) error) SidecarClock[I] {
-	var measured SidecarClock[I]
+// request for it was sent at sentAt, and the grant says that it has waited for waitedMS.
+// reread requests the grant's current validity.
+//
+// It assumes the oldest possible response, so that no delay can extend the validity.
+func MeasureClock[I Instant](now func() I, granted Validity, sentAt I, waitedMS int64, reread func(context.Context, *Validity) error) SidecarClock[I] {
 	receivedAt := now()
-	measured.Observe(granted, receivedAt)
-	if time.Duration(receivedAt-sentAt) <= PromptResponse {
-		return measured
+	waited := millis[I](waitedMS)
+	writtenAt := sentAt + waited - waited/driftDivisor
+	if writtenAt > receivedAt { // the clocks disagree, as after a suspension
+		writtenAt = sentAt
 	}
 
-	// Either the request has waited, or the response is old. A second request shows which.
-	// It ignores the caller's context, because the caller must learn of the grant.
-	ctx, cancel := context.WithTimeout(context.Background(), min(millis[time.Duration](granted.ValidForMS), maxMeasurement))
-	defer cancel()
+	var measured SidecarClock[I]
+	if time.Duration(receivedAt-writtenAt) > PromptResponse {
+		// Either the response is old, or it was written later. A second request shows which.
+		// It ignores the caller's context, because the caller must learn of the grant.
+		ctx, cancel := context.WithTimeout(context.Background(), min(millis[time.Duration](granted.ValidForMS), maxMeasurement))
+		defer cancel()
 
-	var current Validity
-	if err := reread(ctx, &current); err != nil {
-		measured.Observe(granted, sentAt) // assume the oldest possible response
-		return measured
+		var current Validity
+		if err := reread(ctx, &current); err == nil {
+			age := millis[I](max(0, current.writtenAtMS()-granted.writtenAtMS()))
+			measured.Observe(granted, max(writtenAt, receivedAt-age))
+			measured.Observe(current, now())
+			return measured
+		}
 	}
-	measured.Observe(current, now())
+	measured.Observe(granted, writtenAt)
 	return measured
 }
