@@ -10,7 +10,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/base/duration"
 	"github.com/locksidecar/locksidecar/internal/cli"
-	"github.com/locksidecar/locksidecar/internal/job/cron"
+	"github.com/locksidecar/locksidecar/internal/cron"
 )
 
 // maxFutureSuccess allows for the difference between two clocks that are set correctly.
@@ -28,7 +28,7 @@ type expectation interface {
 	outlasts(success api.Success, now time.Time) bool
 }
 
-// parseExpectation needs one of monitorFlags.
+// parseExpectation needs one of monitorFlags, and flags that have passed checkGrace.
 func parseExpectation(cmd *cobra.Command) (expectation, error) {
 	if within := durationFlag(cmd, "succeeded-within"); within != nil {
 		if *within <= 0 {
@@ -42,11 +42,19 @@ func parseExpectation(cmd *cobra.Command) (expectation, error) {
 	if err != nil {
 		return nil, exitErrorf(exitUsage, "invalid --cron %q: %w", expression, err)
 	}
+	return everyTick{schedule: schedule, grace: *durationFlag(cmd, "grace")}, nil
+}
+
+// checkGrace requires --cron and --grace together.
+func checkGrace(cmd *cobra.Command, _ []string) error {
 	grace := durationFlag(cmd, "grace")
-	if grace == nil || *grace <= 0 {
-		return nil, exitErrorf(exitUsage, "--cron needs a positive --grace: the longest time from a tick to the end of its run")
+	switch hasCron := cmd.Flags().Changed("cron"); {
+	case hasCron && (grace == nil || *grace <= 0):
+		return exitErrorf(exitUsage, "--cron needs a positive --grace, such as 1h: the longest time from a tick to the end of its run")
+	case !hasCron && cmd.Flags().Changed("grace"):
+		return exitErrorf(exitUsage, "--grace needs --cron, with the job's own expression")
 	}
-	return everyTick{schedule: schedule, grace: *grace}, nil
+	return nil
 }
 
 // monitorJob implements status --succeeded-within and --cron.
@@ -157,6 +165,10 @@ func (e everyTick) check(success api.Success, now time.Time) error {
 	case missed && isTick && !e.schedule.Latest(tick).Equal(tick):
 		return exitErrorf(exitFailure, "the tick %s has not succeeded, and the last success, %s, is no tick of --cron; "+
 			"use the job's expression and time zone (CRON_TZ)", due.Format(time.RFC3339), tick.Format(time.RFC3339))
+	case missed && success.At.Sub(tick) > e.grace: // as every run does whose scheduler uses another zone
+		return exitErrorf(exitFailure, "the tick %s has not succeeded, and the last success ended %s after its own tick; "+
+			"check that --cron has the scheduler's time zone (CRON_TZ) here and in the job, then --grace and the job's log",
+			due.Format(time.RFC3339), duration.Format(success.At.Sub(tick)))
 	case missed:
 		return exitErrorf(exitFailure, "the tick %s has not succeeded within %s; check the scheduler and the job's log",
 			due.Format(time.RFC3339), duration.Format(e.grace))

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/api"
-	"github.com/locksidecar/locksidecar/internal/job/cron"
+	"github.com/locksidecar/locksidecar/internal/cron"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
@@ -52,6 +52,27 @@ func TestMonitorJudgesTheLastSuccess(t *testing.T) {
 	}
 }
 
+func TestMonitorSuspectsTheZoneOfAJobThatEndsLongAfterItsTicks(t *testing.T) {
+	schedule, err := cron.Parse("0 3 * * *")
+	verify.Error(t, err, nil)
+	nightly := everyTick{schedule: schedule, grace: 2 * time.Hour}
+	tick := time.Date(2027, 1, 8, 3, 0, 0, 0, time.UTC)
+
+	for name, test := range map[string]struct {
+		endedAfter time.Duration
+		wantZone   bool
+	}{
+		"hosts in UTC":      {time.Minute, false},
+		"hosts in New York": {5*time.Hour + time.Minute, true},
+		"hosts in Berlin":   {23*time.Hour + time.Minute, true},
+	} {
+		success := api.Success{ID: tick.Format(time.RFC3339), At: api.Time{Time: tick.Add(test.endedAfter)}}
+		err := judgeSuccess(nightly, &success, tick.Add(27*time.Hour))
+		verify.Equal(t, name+": exit code", exitCode(err), exitFailure)
+		verify.Equal(t, name+": names the zone", strings.Contains(err.Error(), "CRON_TZ"), test.wantZone)
+	}
+}
+
 func TestMonitorFollowsTheSchedule(t *testing.T) {
 	t.Parallel()
 	client := startPod(t, "REDIS_MODE=memory").cli()
@@ -87,15 +108,15 @@ func TestMonitorRejectsInvalidInput(t *testing.T) {
 	for flags, named := range map[string]string{
 		"--succeeded-within 0":                           "--succeeded-within",
 		"--succeeded-within=":                            "--succeeded-within",
-		"--succeeded-within 1h --id 1":                   "succeeded-within",
+		"--succeeded-within 1h --id 1":                   "--succeeded-within cannot be combined with --id",
 		"--succeeded-within 1h -o token":                 "--output",
 		"--succeeded-within 1h --cron @daily --grace 1h": "succeeded-within",
-		"--cron @daily":                                  "grace",
+		"--cron @daily":                                  "--cron needs a positive --grace",
 		"--cron @daily --grace 0":                        "--grace",
 		"--cron @daily --grace 1h --id 1":                "cron",
 		"--cron @often --grace 1h":                       "@often",
 		"--cron= --grace 1h":                             "--cron",
-		"--grace 1h":                                     "cron",
+		"--grace 1h":                                     "--grace needs --cron",
 	} {
 		result := client.want(exitUsage, "status k "+flags)
 		message, _, _ := strings.Cut(result.Stderr.String(), "\n")

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/cli"
 )
 
@@ -15,15 +16,16 @@ const holderNameTimeout = 3 * time.Second
 
 // host is what exec knows about where it runs.
 type host struct {
-	zone *time.Location
-	name string // as the holder of a lock; empty if only the sidecar knows it
+	zone     *time.Location
+	name     string               // as the holder of a lock; empty if only the sidecar knows it
+	bootTime func() clock.Instant // decides whether --at-most-once may start the command
 
 	stderrIsTerminal bool
 	stderrIsRead     bool // see [cli.StderrIsRead]
 }
 
 func thisHost() host {
-	return host{zone: time.Local, stderrIsTerminal: cli.IsTerminal(os.Stderr), stderrIsRead: cli.StderrIsRead()}
+	return host{zone: time.Local, bootTime: clock.BootTime, stderrIsTerminal: cli.IsTerminal(os.Stderr), stderrIsRead: cli.StderrIsRead()}
 }
 
 // holderName returns the name under which this host holds locks, or "" if it is unknown.

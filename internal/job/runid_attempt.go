@@ -34,7 +34,9 @@ func (x *attemptMode) acquire(ctx context.Context) (heldLocks, error) {
 		return heldLocks{}, err
 	}
 
-	if err := x.recordAttempt(ctx, locks); err != nil {
+	err = x.recordAttempt(ctx, locks.run.Grant, locks.runLease.ValidUntil)
+	locks.run.Close()
+	if err != nil {
 		_ = x.release(locks.key, false)
 		x.logf("%s may be recorded as started, so that no other start runs it; %s", x.runID, x.rerunAdvice("--id", x.runID.id))
 		return heldLocks{}, undecidedErrorf("the command was not started, because --at-most-once needs a confirmed record: %v", err)
@@ -47,7 +49,7 @@ func (x *attemptMode) checkCanStart(ctx context.Context, locks runLocks) error {
 	if _, err := resolveKillAfter(x.KillAfter, locks.key.Grant); err != nil {
 		return err
 	}
-	if clock.BootTime() >= locks.runLease.ValidUntil {
+	if x.host.bootTime() >= locks.runLease.ValidUntil {
 		return undecidedErrorf("the command was not started, because %s", locks.runLease.Reason)
 	}
 	return context.Cause(ctx)
@@ -58,22 +60,19 @@ func (x *attemptMode) checkCanStart(ctx context.Context, locks runLocks) error {
 //
 // A confirmation counts only while the lock would still be valid. Afterwards, another start can
 // have stored the record, and a store cannot tell two records of one sidecar apart.
-func (x *attemptMode) recordAttempt(ctx context.Context, locks runLocks) error {
-	defer locks.run.Close()
-
-	validUntil := locks.runLease.ValidUntil
-	ctx, cancel := context.WithTimeoutCause(ctx, min(validUntil.Sub(clock.BootTime()), maxOutage), errLateConfirmation)
+func (x *attemptMode) recordAttempt(ctx context.Context, run cli.Grant, validUntil clock.Instant) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, min(validUntil.Sub(x.host.bootTime()), maxOutage), errLateConfirmation)
 	defer cancel()
 
-	err := x.sendDone(ctx, locks.run.Grant)
+	err := x.sendDone(ctx, run)
 	for cli.Temporary(err) {
 		if !retry.Sleep(ctx, recordInterval) {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
 		}
-		err = x.sendDone(ctx, locks.run.Grant)
+		err = x.sendDone(ctx, run)
 	}
 
-	if err == nil && clock.BootTime() >= validUntil {
+	if err == nil && x.host.bootTime() >= validUntil {
 		return errLateConfirmation // this process was paused
 	}
 	return err

@@ -14,6 +14,9 @@ func (x *idMode) skipDoneRun(done *cli.Problem) error {
 	record := cmp.Or(done.Holder, new(api.Holder))
 	note, signal := api.SplitSignal(record.Note)
 	late := x.runID.judgeLateStart(x.began, cmp.Or(record.Since, new(api.Time)).Time, x.host.zone)
+	if x.mayCatchUp() {
+		late.mustNotSkip = false
+	}
 
 	var doubts []string
 	if late.mustNotSkip || x.reportsLateStart(late) {
@@ -45,10 +48,27 @@ func (x *idMode) skipDoneRun(done *cli.Problem) error {
 	return nil // the expected skip of a tick is silent, because cron mails any output
 }
 
+// mayCatchUp reports whether the command line may be one that is also started between its ticks, to
+// make up for a failed run. One of those starts is on time in some other zone, although no tick is
+// lost. Without all three conditions, a scheduler in the wrong zone is the likelier cause.
+func (x *idMode) mayCatchUp() bool {
+	return x.runID.schedule != nil && x.runID.schedule.NamesZone() && x.Quiet && x.runID.maxDelay == nil
+}
+
 // describeSkip returns one line, which ends with a command that can be pasted.
 func (x *idMode) describeSkip(done *cli.Problem, doubts []string) string {
 	record := *done
 	record.QueueLength = nil // it counts this start
+	if x.runID.schedule != nil && done.Holder != nil {
+		// The line of a tick is long, so it omits what the command line implies.
+		holder := *done.Holder
+		holder.PID = 0
+		if holder.Note == x.runID.scheduleNote() {
+			holder.Note = ""
+		}
+		record.Holder = &holder
+		record.ExpiresInMS = nil
+	}
 
 	reason := "has already succeeded"
 	if done.IsAttempt() {
@@ -72,7 +92,7 @@ func (x *idMode) isOtherSchedule(note string) bool {
 	if isAttempt {
 		ours = api.NoteOfAttempt(ours)
 	}
-	return strings.HasPrefix(theirs, scheduleNotePrefix) && note != ours
+	return strings.HasPrefix(theirs, api.ScheduleNotePrefix) && note != ours
 }
 
 // ranTickOnThisHost reveals a second crontab line, because a scheduler starts a tick once per host.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
-	"github.com/locksidecar/locksidecar/internal/job/cron"
+	"github.com/locksidecar/locksidecar/internal/cron"
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )

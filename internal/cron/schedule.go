@@ -1,6 +1,7 @@
 package cron
 
 import (
+	"strings"
 	"time"
 
 	robfig "github.com/robfig/cron/v3"
@@ -18,6 +19,11 @@ type Schedule struct {
 
 // String returns the expression with single spaces.
 func (s *Schedule) String() string { return s.text }
+
+// NamesZone reports whether the expression starts with CRON_TZ or TZ.
+func (s *Schedule) NamesZone() bool {
+	return strings.HasPrefix(s.text, "CRON_TZ=") || strings.HasPrefix(s.text, "TZ=")
+}
 
 // In returns the same schedule in another time zone.
 func (s *Schedule) In(zone *time.Location) *Schedule {
