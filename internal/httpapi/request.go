@@ -25,6 +25,9 @@ const (
 	maxBodyBytes = 4 << 10
 )
 
+// keyPaths are the paths that a key follows.
+var keyPaths = []string{locksPath, holdersPath, donePath, api.LastSuccessPath, api.SchedulesPath}
+
 // readBody reads the whole body. It must run before the request has any effect: net/http
 // detects a malformed chunk only during the read, and a disconnect only after it.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
@@ -50,21 +53,12 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 
 // requestKey returns the lock key in a request's path, or "" if the path is not a lock's.
 func requestKey(r *http.Request) (store.Key, error) {
-	name, ok := strings.CutPrefix(r.URL.Path, locksPath)
-	if !ok {
-		name, ok = strings.CutPrefix(r.URL.Path, holdersPath)
-	}
-	if !ok {
-		name, ok = strings.CutPrefix(r.URL.Path, donePath)
-	}
-	if !ok {
-		name, ok = strings.CutPrefix(r.URL.Path, api.LastSuccessPath)
-	}
-	if !ok {
+	i := slices.IndexFunc(keyPaths, func(path string) bool { return strings.HasPrefix(r.URL.Path, path) })
+	if i < 0 {
 		return "", nil
 	}
 
-	key, err := store.ParseKey(name)
+	key, err := store.ParseKey(r.URL.Path[len(keyPaths[i]):])
 	if err == nil {
 		err = checkSlashes(cmp.Or(r.URL.RawPath, r.URL.EscapedPath()))
 	}

@@ -28,12 +28,13 @@ func idleConfig() Config {
 	return Config{
 		Version: "v1.2.3", Commit: "abcdef0", GoVersion: "go1.26.8",
 		Mode: "single", Scope: "723cdb0014c6",
-		MetricKeys:  []store.Key{"reports/nightly", "cleanup"},
-		Stats:       func() locker.Stats { return locker.Stats{} },
-		LongestWait: func() time.Duration { return 0 },
-		HeldKey:     func(store.Key) bool { return false },
-		StoreUp:     func() bool { return false },
-		NodesUp:     func() map[string]bool { return map[string]bool{"127.0.0.1:6379": false, "127.0.0.1:6380": true} },
+		MetricKeys:   []store.Key{"reports/nightly", "cleanup"},
+		Stats:        func() locker.Stats { return locker.Stats{} },
+		LongestWait:  func() time.Duration { return 0 },
+		HeldKey:      func(store.Key) bool { return false },
+		StoreUp:      func() bool { return false },
+		PendingTicks: func() map[store.Key]time.Time { return map[store.Key]time.Time{"invoices": time.Unix(1800000000, 0)} },
+		NodesUp:      func() map[string]bool { return map[string]bool{"127.0.0.1:6379": false, "127.0.0.1:6380": true} },
 		Warnings: func() map[string]bool {
 			return map[string]bool{"eviction": false, "persistence": false, "clock_step": false}
 		},

@@ -123,6 +123,8 @@ func (d *document) responseKinds() map[responseKind]bool {
 // exemption returns why no scenario causes a response, or "" if one must.
 func exemption(kind responseKind) string {
 	switch {
+	case kind.operation == "getSchedule" && kind.code == "invalid_wait":
+		return "it depends on a setting, not on the request; the package httpapi tests it"
 	case kind.status == "500", kind.operation == "getLive" && kind.status == "503":
 		return "only a bug causes it"
 	case slices.Contains([]string{"too_many_connections", "too_many_streams", "low_memory"}, kind.code):

@@ -1,0 +1,79 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/api"
+	"github.com/locksidecar/locksidecar/internal/cron"
+	"github.com/locksidecar/locksidecar/internal/schedule"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+const maxCronLength = 512
+
+var scheduleParams = []string{"cron", "after", "max_delay", "ttl", "max_hold", "note"}
+
+// getSchedule serves GET and HEAD /schedules/{key}.
+func (h *handler) getSchedule(w http.ResponseWriter, r *http.Request, in *input) error {
+	query := schedule.Query{
+		Key:      in.key,
+		Cron:     in.cron(),
+		After:    in.time("after"),
+		MaxDelay: in.duration("max_delay", 0, time.Second, maxHoldLimit),
+	}
+	h.checkRunnable(in)
+	if in.err != nil {
+		return in.err
+	}
+
+	response, err := h.Schedules.Check(r.Context(), query)
+	if err != nil {
+		return err
+	}
+	return respond(w, r, http.StatusOK, response)
+}
+
+// checkRunnable finds now what would make the acquisitions fail at the first tick.
+func (h *handler) checkRunnable(in *input) {
+	h.ttl(in, h.DefaultTTL)
+	in.duration("max_hold", 0, 0, maxHoldLimit)
+	in.note()
+
+	if _, err := store.RunKey(in.key, time.Now().UTC().Format(time.RFC3339)); err != nil {
+		in.fail("invalid_key", "", "the key cannot have runs: "+err.Error())
+	}
+	if h.MaxWait == 0 {
+		in.fail("invalid_wait", "", "a schedule must wait for its locks, but LOCKSIDECAR_MAX_WAIT disables waiting")
+	}
+}
+
+// cron returns the parameter cron, which is required. Its fields may be separated by any white space.
+func (in *input) cron() *cron.Schedule {
+	expression, _ := in.lookup("cron")
+	if len(expression) > maxCronLength {
+		in.invalid("cron", fmt.Sprintf("is longer than %d bytes", maxCronLength))
+		return nil
+	}
+
+	parsed, err := cron.Parse(expression)
+	if err != nil {
+		in.invalid("cron", fmt.Sprintf("%q is not a valid expression: %s", expression, api.Printable(err.Error())))
+	}
+	return parsed
+}
+
+// time returns a time in the format of a tick's ID, or zero.
+func (in *input) time(name string) time.Time {
+	text, ok := in.lookup(name)
+	if !ok {
+		return time.Time{}
+	}
+
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil || t.Unix() < 0 {
+		in.invalid(name, "must be a time since 1970, such as 2026-01-31T03:00:00Z")
+	}
+	return t
+}

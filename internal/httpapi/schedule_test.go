@@ -1,0 +1,58 @@
+package httpapi
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestSchedule(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		const ask = "GET /schedules/report?cron=CRON_TZ%3DEurope/Berlin+0%093+*+*+*"
+		expect(t, local, ask, 200, `{"after":"1999-12-31T02:00:00Z","sleep_ms":60000}`)
+
+		time.Sleep(2*time.Hour + time.Second)
+		expect(t, local, ask+"&after=1999-12-31T02:00:00Z&max_delay=1m", 200, `{"after":"1999-12-31T02:00:00Z",`+
+			`"due":{"id":"2000-01-01T02:00:00Z","note":"cron CRON_TZ=Europe/Berlin 0 3 * * *","wait_ms":59000,"keep_ms":89999000}}`)
+	})
+}
+
+func TestScheduleThatCannotRunIsRefused(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		const ask = "GET /schedules/report?cron=@daily"
+		for request, want := range map[string]string{
+			"GET /schedules/report":                                        "the schedule is missing",
+			"GET /schedules/report?cron=0+25+*+*+*":                        `cron \"0 25 * * *\" is not a valid expression`,
+			"GET /schedules/report?cron=CRON_TZ%3DMars+@daily":             "unknown time zone",
+			"GET /schedules/report?cron=" + strings.Repeat("1,", 300):      "longer than 512 bytes",
+			"GET /schedules/" + strings.Repeat("k", 500) + "?cron=@hourly": "the key cannot have runs",
+
+			ask + "&after=yesterday": `"parameter":"after"`,
+			ask + "&max_delay=0":     `"parameter":"max_delay"`,
+			ask + "&ttl=2d":          `"code":"invalid_ttl"`,
+			ask + "&max_hold=soon":   `"code":"invalid_max_hold"`,
+			ask + "&note=a%0Ab":      `"code":"invalid_note"`,
+		} {
+			expect(t, local, request, 400, want)
+		}
+
+		local.MaxWait = 0
+		expect(t, local, ask, 400, "LOCKSIDECAR_MAX_WAIT disables waiting")
+	})
+}
+
+func TestIdleScheduleLeavesTheStoreIdle(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		uses := 0
+		cfg := testConfig(local.Locks)
+		cfg.ResumeStore = func(context.Context) { uses++ }
+		h := newHandler(cfg)
+
+		expect(t, h, "GET /schedules/report?cron=@daily", 200, `"after":"2000-01-01T00:00:00Z"`)
+		expect(t, h, "GET /schedules/report?cron=@daily&after=2000-01-01T00:00:00Z", 200, "sleep_ms")
+		if uses != 1 {
+			t.Errorf("the store was resumed %d times, want only for the first request", uses)
+		}
+	})
+}

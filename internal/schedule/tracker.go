@@ -1,0 +1,164 @@
+package schedule
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/cron"
+	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+const (
+	// maxTracked bounds the memory and the number of series. Further schedules run without a series.
+	maxTracked = 2000
+
+	// forgetAfter is how long a schedule is tracked after its last request, unless a client is
+	// running it or waiting for its run.
+	forgetAfter = 3 * maxSleep
+)
+
+// Locks is the part of [locker.Locker] that a Tracker uses.
+type Locks interface {
+	Holders(ctx context.Context, key store.Key) ([]store.Grant, error)
+	LastSuccess(ctx context.Context, job store.Key) (*locker.StoredSuccess, error)
+	List() []locker.Entry
+}
+
+// Config configures a Tracker. All fields are required.
+type Config struct {
+	Locks       Locks
+	ResumeStore func(context.Context) // precedes the reads of the store
+	Now         func() time.Time      // the wall clock
+	Log         *slog.Logger
+}
+
+// Tracker responds to the requests of schedules, and remembers the first tick of each that has
+// not succeeded.
+type Tracker struct {
+	cfg         Config
+	fullWarning sync.Once
+
+	mu      sync.Mutex
+	tracked map[scheduleID]*tracked
+}
+
+// scheduleID includes the expression, because a key has two during a reload.
+type scheduleID struct {
+	key        store.Key
+	expression string
+}
+
+type tracked struct {
+	cron    *cron.Schedule
+	pending time.Time
+	asked   time.Time // on the monotonic clock
+}
+
+// NewTracker returns a Tracker without schedules.
+func NewTracker(cfg Config) *Tracker {
+	return &Tracker{cfg: cfg, tracked: make(map[scheduleID]*tracked)}
+}
+
+// Pending returns, for each key that a client schedules, the first tick that has neither succeeded
+// nor is running. A tick counts as running while a client of this sidecar holds or waits for its lock.
+func (t *Tracker) Pending() map[store.Key]time.Time {
+	runs := t.localRuns()
+	t.forgetStopped(runs)
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	pending := make(map[store.Key]time.Time, len(t.tracked))
+	for id, s := range t.tracked {
+		tick := s.pending
+		if runs[id.key][runID(tick)] {
+			tick = s.cron.Next(tick)
+		}
+		if other, ok := pending[id.key]; !ok || tick.Before(other) {
+			pending[id.key] = tick
+		}
+	}
+	return pending
+}
+
+// recall notes a request, and returns the remembered pending tick or zero.
+func (t *Tracker) recall(q Query) (pending time.Time, hasRoom bool) {
+	pending, hasRoom = t.touch(q)
+	if hasRoom {
+		return pending, true
+	}
+
+	t.forgetStopped(t.localRuns())
+	pending, hasRoom = t.touch(q)
+	if !hasRoom {
+		t.fullWarning.Do(func() {
+			t.cfg.Log.Warn("too many schedules: further ones run, but have no metric and raise no alert", "limit", maxTracked, "key", q.Key)
+		})
+	}
+	return pending, hasRoom
+}
+
+func (t *Tracker) touch(q Query) (pending time.Time, hasRoom bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	s := t.tracked[scheduleID{q.Key, q.Cron.String()}]
+	if s == nil {
+		return time.Time{}, len(t.tracked) < maxTracked
+	}
+	s.asked = time.Now()
+	return s.pending, true
+}
+
+func (t *Tracker) remember(q Query, pending time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	id := scheduleID{q.Key, q.Cron.String()}
+	if t.tracked[id] != nil || len(t.tracked) < maxTracked {
+		t.tracked[id] = &tracked{cron: q.Cron, pending: pending, asked: time.Now()}
+	}
+}
+
+// runSet has the run IDs of each job.
+type runSet map[store.Key]map[string]bool
+
+// hasTick reports whether one of a job's runs is a tick of the expression.
+func (runs runSet) hasTick(job store.Key, expression *cron.Schedule) bool {
+	for id := range runs[job] {
+		if tick, err := time.Parse(time.RFC3339, id); err == nil && expression.Next(tick.Add(-time.Second)).Equal(tick) {
+			return true
+		}
+	}
+	return false
+}
+
+// localRuns returns the runs whose locks this sidecar's clients hold or wait for.
+func (t *Tracker) localRuns() runSet {
+	runs := make(runSet)
+	for _, entry := range t.cfg.Locks.List() {
+		job, id, isRun := entry.Key.SplitRun()
+		if !isRun || entry.State == locker.StateLost {
+			continue
+		}
+		if runs[job] == nil {
+			runs[job] = make(map[string]bool)
+		}
+		runs[job][id] = true
+	}
+	return runs
+}
+
+func (t *Tracker) forgetStopped(runs runSet) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	for id, s := range t.tracked {
+		if time.Since(s.asked) > forgetAfter && !runs.hasTick(id.key, s.cron) {
+			delete(t.tracked, id)
+		}
+	}
+}
