@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/locksidecar/locksidecar/internal/job"
+	"github.com/locksidecar/locksidecar/internal/sidecar"
+)
+
+const scheduleHelp = `Run CMD once for each tick of a cron expression, however many replicas run this
+command. It replaces cron in a container. docs/guides/schedule.md is the guide.
+
+EXPRESSION has five fields, or is a name such as @daily or '@every 5m'. It is in
+UTC unless it starts with CRON_TZ=ZONE. CMD runs as under exec --cron, and gets
+the tick in LOCK_RUN_ID.
+
+If CMD fails or its replica dies, another replica runs the tick. Runs never
+overlap. After downtime or a slow run, only the latest tick runs. A job that has
+never succeeded waits for its next tick.
+
+Between runs, SIGTERM ends the schedule with exit code 0. During a run, a signal
+is forwarded to CMD, and the schedule ends with CMD's exit code.`
+
+func scheduleCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "schedule [flags] KEY EXPRESSION -- CMD [ARG...]",
+		Short: "Run a command on a schedule, on one of several replicas",
+		Long:  scheduleHelp,
+		Example: `  locksidecar schedule nightly-report 'CRON_TZ=Europe/Berlin 0 3 * * *' -- ./report.sh
+  LOCKSIDECAR_REDIS_ADDRS=redis:6379 locksidecar schedule --direct cleanup '@every 5m' -- ./cleanup.sh`,
+		DisableFlagsInUseLine: true,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
+				return errors.New("expected KEY EXPRESSION -- CMD, with the expression in quotes, for example: " +
+					"locksidecar schedule nightly-report '0 3 * * *' -- ./report.sh")
+			}
+			return nil
+		},
+		RunE: runSchedule,
+	}
+
+	flags := cmd.Flags()
+	flags.Var(newDurationValue(""), "max-delay", "Drop a tick that cannot start within DURATION (default: it can start until the next tick)")
+	flags.BoolP("verbose", "v", false, "Report waiting, skips and runs on stderr")
+	flags.Bool("direct", false, "Connect to the store directly, without a sidecar")
+	addHoldFlags(cmd)
+	addClientFlags(cmd)
+	return cmd
+}
+
+func runSchedule(cmd *cobra.Command, args []string) error {
+	options := job.Options{
+		Key:            args[0],
+		Cron:           &args[1],
+		Command:        args[2:],
+		Parameters:     requestParameters(cmd),
+		Build:          sidecar.Build(readBuildInfo()),
+		MaxDelay:       durationFlag(cmd, "max-delay"),
+		BreakCommand:   func(flags ...string) string { return suggest(cmd, "break", args[0], flags...) },
+		BackgroundWait: defaultBackgroundWait,
+		AllowDaemons:   true,
+		Verbose:        boolFlag(cmd, "verbose"),
+	}
+	if !boolFlag(cmd, "direct") {
+		var err error
+		options.Sidecar, err = newClient(cmd)
+		if err != nil {
+			return err
+		}
+	}
+	return withExecExitCode(cmd, job.Schedule(context.Background(), options))
+}

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+// The scenarios that the command shares with the clients are in test/clients.
+
+// asSchedule turns a commander for exec into one for schedule.
+func (c commander) asSchedule() commander {
+	c.args = append([]string{"schedule"}, c.args[1:]...)
+	return c
+}
+
+func TestScheduleGivesEachRunAFreshEnvironment(t *testing.T) {
+	t.Parallel()
+	withAndWithoutSidecar(t, func(t *testing.T, execFor func(string) commander) {
+		c := execFor(redistest.Start(t).Addr()).asSchedule()
+		p := c.start("k", "@every 1s", "--", "sh", "-c", `echo "$LOCK_RUN_ID|$LOCK_KEY|$LOCK_FENCING_TOKEN|$LOCK_OUTER"`)
+		verify.Eventually(t, "three runs", func() bool { return strings.Count(p.Stdout.String(), "\n") >= 3 })
+
+		previous := ""
+		for _, line := range strings.Split(p.Stdout.String(), "\n")[:3] {
+			fields := strings.Split(line, "|")
+			if fields[0] <= previous || fields[1] != "k" || strings.Fields(fields[3])[0] != fields[2] {
+				t.Errorf("after the tick %q, the environment = %q; want a later tick, and only this run's token", previous, line)
+			}
+			previous = fields[0]
+		}
+	})
+}
+
+func TestScheduleEndsWithTheResultOfAnInterruptedRun(t *testing.T) {
+	t.Parallel()
+	c, sidecar := throughSidecar(t, redistest.Start(t).Addr())
+
+	killed := c.asSchedule().start("k", "@every 1s", "--", "sh", "-c", "echo began; exec sleep 600")
+	killed.Await("began")
+	killed.Signal(syscall.SIGTERM)
+	killed.WantExit(exitSignal + int(syscall.SIGTERM))
+	sidecar.cli().want(exitFailure, "status --succeeded-within 1h k")
+
+	finished := c.asSchedule().start("k", "@every 1s", "--", "sh", "-c", "trap 'exit 0' TERM; echo began; while :; do sleep 0.1; done")
+	finished.Await("began")
+	finished.Signal(syscall.SIGTERM)
+	finished.WantExit(0)
+	sidecar.cli().want(0, "status --succeeded-within 1h k")
+}
+
+func TestScheduleExportsItsPendingTickAndExitsSilently(t *testing.T) {
+	t.Parallel()
+	c, sidecar := throughSidecar(t, redistest.Start(t).Addr())
+	p := c.asSchedule().start("k", "@every 876000h", "--", "false")
+
+	verify.Eventually(t, "the series exists", func() bool {
+		return strings.Contains(sidecar.CallAdmin("/metrics").Body, `locksidecar_schedule_pending_tick_timestamp_seconds{key="k",`)
+	})
+	p.Signal(syscall.SIGTERM)
+	wantSilence(t, p.WantExit(0))
+}
+
+func TestScheduleRejectsInvalidInput(t *testing.T) {
+	t.Parallel()
+	c, _ := throughSidecar(t, redistest.Start(t).Addr())
+	c = c.asSchedule()
+
+	c.want(exitUsage, "k 0 3 * * * -- true", "in quotes")
+	c.want(exitUsage, "k @never -- true", "invalid expression")
+	c.want(exitUsage, "--max-delay 0 k @daily -- true", "--max-delay")
+	c.want(exitUsage, "--ttl 1ms k @daily -- true", "ttl")
+	c.want(127, "k @daily -- no-such-command", "no-such-command")
+	c.shell(exitUsage, "locksidecar exec k -- locksidecar schedule k @daily -- true", "deadlock")
+}
