@@ -31,6 +31,41 @@ tests:
     promql_expr_test:
       - {expr: ALERTS, eval_time: 20m, exp_samples: []}
 
+  - name: a job that stops succeeding raises one alert until its next success
+    interval: 1m
+    input_series:
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="report", scope="a", namespace="shop", pod="web-0"}', values: 600x39 87000x20}
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="report", scope="a", namespace="shop", pod="web-1"}', values: 600x40 87000x19}
+      # Another store has a healthy job with the same key.
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="report", scope="b", namespace="shop", pod="api-0"}', values: 87000x60}
+    alert_rule_test:
+      - {alertname: LocksidecarScheduleOverdue, eval_time: 30m, exp_alerts: []}
+      - alertname: LocksidecarScheduleOverdue
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, scope: a, key: report}
+            exp_annotations:
+              summary: The scheduled job report in shop is 25m 0s overdue
+              description: Its runs fail, hang or start too late. Search the application's log for the key, and run locksidecar status KEY.
+      - {alertname: LocksidecarScheduleOverdue, eval_time: 40m, exp_alerts: []}
+
+  - name: standbys, restarts, a first deployment and a removed schedule raise no alert
+    interval: 1m
+    input_series:
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="frequent", scope="a", namespace="shop", pod="web-0"}', values: 60+60x60}
+      # One replica has failed, and the other is running the tick.
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="long", scope="a", namespace="shop", pod="web-0"}', values: 600x60}
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="long", scope="a", namespace="shop", pod="web-1"}', values: 600x9 87000x50}
+      # A new pod runs the tick that was missed during a restart.
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="restart", scope="a", namespace="shop", pod="web-0"}', values: 600x8 stale}
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="restart", scope="a", namespace="shop", pod="web-2"}', values: _x40 600 600 87000x18}
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="first", scope="a", namespace="shop", pod="web-0"}', values: _x20 87000x40}
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="removed", scope="a", namespace="shop", pod="web-0"}', values: 600x11 stale}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 1h
+        exp_samples: []
+
   - name: a long wait
     interval: 1m
     input_series:
@@ -42,6 +77,8 @@ tests:
       - {series: 'locksidecar_acquires_total{result="granted", instance="contended"}', values: 0+9x10}
       - {series: 'locksidecar_acquires_total{result="wait_timeout", instance="standby"}', values: 0+2x10}
       - {series: 'locksidecar_lock_held{key="leader", instance="standby"}', values: 0x10}
+      - {series: 'locksidecar_acquires_total{result="wait_timeout", instance="scheduled"}', values: 0+1x10}
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="report", instance="scheduled"}', values: 60+60x10}
     alert_rule_test:
       - {alertname: LocksidecarLongWait, eval_time: 4m, exp_alerts: []}
       - alertname: LocksidecarLongWait

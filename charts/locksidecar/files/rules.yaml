@@ -33,8 +33,17 @@ groups:
         annotations:
           summary: A lock of {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} reached its max_hold limit
           description: The application is stuck, or max_hold is too short for its work.
+      # The maximum is that of the replica that knows most, such as the one that is running the tick.
+      - alert: LocksidecarScheduleOverdue
+        expr: time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The scheduled job {{ $labels.key }}{{ with $labels.namespace }} in {{ . }}{{ end }} is {{ $value | humanizeDuration }} overdue"
+          description: Its runs fail, hang or start too late. Search the application's log for the key, and run locksidecar status KEY.
       # The second clause finds clients that wait briefly and retry. It omits sidecars that export
-      # locksidecar_lock_held, because the standbys of a leader election can do the same.
+      # locksidecar_lock_held or have a schedule, because their standbys can do the same.
       - alert: LocksidecarLongWait
         expr: |
           max by (namespace, pod, instance) (locksidecar_longest_wait_seconds) > 60
@@ -43,6 +52,7 @@ groups:
             sum by (namespace, pod, instance) (increase(locksidecar_acquires_total{result="wait_timeout"}[2m])) > 0
             unless on (namespace, pod, instance) increase(locksidecar_acquires_total{result="granted"}[2m]) > 0
             unless on (namespace, pod, instance) locksidecar_lock_held
+            unless on (namespace, pod, instance) locksidecar_schedule_pending_tick_timestamp_seconds
           )
         for: 4m
         labels:
