@@ -77,6 +77,30 @@ func ExampleClient_Lead() {
 	// finishing, still under the lock
 }
 
+func ExampleClient_Schedule() {
+	locks, err := client.New(client.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locks.Close()
+
+	ctx, shutDown := context.WithCancel(context.Background()) // or signal.NotifyContext
+	defer shutDown()
+
+	err = locks.Schedule(ctx, "report", "@every 2s", func(ctx context.Context, _ *client.Lock, tick time.Time) error {
+		fmt.Println("reporting for a tick in", tick.Location())
+		shutDown()
+		fmt.Println("finishing; the context's error is", ctx.Err())
+		return nil
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// reporting for a tick in UTC
+	// finishing; the context's error is <nil>
+}
+
 func ExampleClient_Watch() {
 	locks, err := client.New(client.Config{})
 	if err != nil {

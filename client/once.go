@@ -96,7 +96,7 @@ func (l *Lock) releaseAsDone(keep *time.Duration) error {
 
 	recorded := false
 	err := l.finish(func(loss error) error {
-		if loss != nil && (l.observed.Load() || !l.outlasted(loss)) {
+		if l.preventsRecord(loss) {
 			return loss
 		}
 		recorded = true
@@ -106,6 +106,12 @@ func (l *Lock) releaseAsDone(keep *time.Duration) error {
 		return l.Err() // the work has released the lock itself
 	}
 	return err
+}
+
+// preventsRecord reports whether a loss, which may be nil, keeps finished work from counting
+// as a success.
+func (l *Lock) preventsRecord(loss error) bool {
+	return loss != nil && (l.observed.Load() || !l.outlasted(loss))
 }
 
 // outlasted reports whether the sidecar has kept the lock beyond a loss that only this

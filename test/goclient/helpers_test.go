@@ -25,6 +25,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/httpapi"
 	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/schedule"
 	"github.com/locksidecar/locksidecar/internal/store/memory"
 	"github.com/locksidecar/locksidecar/internal/testutil/lockertest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
@@ -103,6 +104,7 @@ func serveSidecar(ctx context.Context, changes ...func(*httpapi.Config)) (addres
 		MaxTTL:     time.Hour,
 		MaxWait:    time.Hour,
 	}
+	config.Schedules = schedule.NewTracker(schedule.Config{Locks: locks, ResumeStore: func(context.Context) {}, Now: time.Now, Log: config.Log})
 	for _, change := range changes {
 		change(&config)
 	}

@@ -1,0 +1,159 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/locksidecar/locksidecar/client/internal/transport"
+)
+
+// maxScheduleRequests keeps many schedules that wake together from opening a connection each.
+const maxScheduleRequests = 8
+
+// ScheduledWork is a function that runs for a tick, which is the scheduled time in UTC. It must
+// return soon after ctx is canceled, which happens only if the lock is lost.
+type ScheduledWork func(ctx context.Context, lock *Lock, tick time.Time) error
+
+// Schedule calls work at each tick of a cron expression, in one of the processes that schedule
+// the key. Runs do not overlap. If work returns an error, Schedule logs it, and another process
+// tries that tick. If the process dies or loses the lock, the tick runs again, so work must be
+// idempotent.
+//
+// A job that has never succeeded waits for its next tick. Any other job first runs its latest
+// tick, unless that has succeeded or is older than [MaxDelay].
+//
+// When ctx ends, Schedule starts no further run, waits for a run in progress, and returns nil.
+// The context of work has the values of ctx, but does not end with it. Work that stops early
+// must return an error.
+//
+// Schedule returns an error only at its start: for an invalid key, expression or option, a
+// wrong API token, or a sidecar before version 0.7.0. It logs later errors, and keeps trying.
+// It ignores the options [Wait] and [Keep], and rejects [Limit] and [Shared].
+func (c *Client) Schedule(ctx context.Context, key, cron string, work ScheduledWork, options ...Option) error {
+	s := &schedule{client: c, key: key, cron: cron, work: work, settings: newSettings(options)}
+	if s.settings.params.Has("limit") || s.settings.params.Has("shared") {
+		return &Error{Code: "invalid_parameter", Title: "invalid option", Detail: "the runs of a schedule never overlap, so remove Limit and Shared"}
+	}
+
+	var pauses backoff
+	var logged string
+	for ctx.Err() == nil {
+		err := s.step(ctx)
+		switch {
+		case err == nil, ctx.Err() != nil:
+			pauses, logged = backoff{}, ""
+			continue
+		case Temporary(err):
+			c.outages.failed(Code(err), err)
+		case s.after == "":
+			return err
+		case err.Error() != logged:
+			logged = err.Error()
+			slog.Error("locksidecar: the schedule cannot continue; still trying", "key", key, "err", err)
+		}
+		sleep(ctx, pauses.next())
+	}
+	return nil
+}
+
+// schedule is the state of one call of [Client.Schedule].
+type schedule struct {
+	client    *Client
+	key, cron string
+	work      ScheduledWork
+	settings  settings
+
+	after         string // this process is finished with the ticks up to this time; empty before the first response
+	requestFailed bool   // the latest request for the due tick has met an outage
+}
+
+// scheduleResponse is the response to GET /schedules/{key}.
+type scheduleResponse struct {
+	After   string   `json:"after"`
+	SleepMS int64    `json:"sleep_ms"`
+	Due     *dueTick `json:"due"`
+	Dropped string   `json:"dropped"`
+}
+
+type dueTick struct {
+	ID     string `json:"id"`
+	Note   string `json:"note"`
+	WaitMS int64  `json:"wait_ms"`
+	KeepMS int64  `json:"keep_ms"`
+}
+
+// step tries the tick that is due, or sleeps if there is none.
+func (s *schedule) step(ctx context.Context) error {
+	response, err := s.ask(ctx)
+	if err != nil {
+		return err
+	}
+	if response.Due == nil {
+		sleep(ctx, millis(max(1, response.SleepMS)))
+		return nil
+	}
+	return s.tryTick(ctx, *response.Due)
+}
+
+// ask asks the sidecar which tick is due.
+func (s *schedule) ask(ctx context.Context) (scheduleResponse, error) {
+	response, err := s.client.getSchedule(ctx, s.key, s.query())
+	if err != nil {
+		s.requestFailed = Temporary(err)
+		return scheduleResponse{}, err
+	}
+
+	// The sidecar can respond without its store, so this does not end an outage that a lock has met.
+	if s.requestFailed {
+		s.requestFailed = false
+		s.client.outages.succeeded()
+	}
+	if response.Dropped != "" {
+		slog.Warn("locksidecar: "+response.Dropped, "key", s.key)
+	}
+	s.after = response.After
+	return response, nil
+}
+
+func (s *schedule) query() url.Values {
+	query := url.Values{"cron": {s.cron}}
+	if s.after != "" {
+		query.Set("after", s.after)
+	}
+	if s.settings.maxDelay != nil {
+		query.Set("max_delay", formatDuration(*s.settings.maxDelay))
+	}
+
+	// The sidecar validates these, so that a wrong option fails before the first tick.
+	for _, name := range []string{"ttl", "max_hold", "note"} {
+		if s.settings.params.Has(name) {
+			query.Set(name, s.settings.params.Get(name))
+		}
+	}
+	return query
+}
+
+func (c *Client) getSchedule(ctx context.Context, key string, query url.Values) (response scheduleResponse, err error) {
+	select {
+	case c.scheduleRequests <- struct{}{}:
+		defer func() { <-c.scheduleRequests }()
+	case <-ctx.Done():
+		return response, context.Cause(ctx)
+	}
+
+	ctx, cancel := c.withTimeout(ctx, responseTimeout)
+	defer cancel()
+
+	_, err = c.call(ctx, http.MethodGet, "/schedules/"+key, query, &response)
+	switch {
+	case Code(err) == "not_found":
+		err = fmt.Errorf("the sidecar at %s has no schedules; upgrade it to version 0.7.0 or later: %w", c.URL(), err)
+	case err == nil && response.After == "":
+		err = c.unreachable(ctx, transport.ErrUnexpectedJSON)
+	}
+	return response, err
+}

@@ -1,0 +1,124 @@
+//lint:file-ignore SA1019 These tests use Call for the routes that have no method.
+
+package client_test
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/client"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+// test/clients has the scenarios that all clients share.
+
+// rarely has a tick on each 1 January.
+const rarely = "@yearly"
+
+// startWithDueTick returns a client whose job "k" has missed its latest tick.
+func startWithDueTick(t *testing.T) *client.Client {
+	t.Helper()
+	c, _ := startSidecar(t)
+	_, err := c.Call(t.Context(), http.MethodPost, "/last-success/k", url.Values{"id": {"2020-01-01T00:00:00Z"}, "fencing_token": {"1"}}, nil)
+	verify.Error(t, err, nil)
+	return c
+}
+
+// scheduleOneRun stops the schedule when its first run starts.
+func scheduleOneRun(t *testing.T, c *client.Client, work client.ScheduledWork, options ...client.Option) {
+	t.Helper()
+	ctx, stop := context.WithTimeout(t.Context(), testTimeout)
+	defer stop()
+
+	verify.Error(t, c.Schedule(ctx, "k", rarely, func(ctx context.Context, lock *client.Lock, tick time.Time) error {
+		stop()
+		return work(ctx, lock, tick)
+	}, options...), nil)
+	verify.Error(t, ctx.Err(), context.Canceled)
+}
+
+// wantNotDone checks that both locks of a tick become free, and that it has no done record.
+func wantNotDone(t *testing.T, c *client.Client, tick time.Time) {
+	t.Helper()
+	ran, err := c.Once(t.Context(), "k", tick.Format(time.RFC3339), noWork, client.Wait(testTimeout))
+	verify.Error(t, err, nil)
+	verify.Equal(t, "the tick can run again", ran, true)
+	verify.Error(t, c.Do(t.Context(), "k", noWork, client.Wait(testTimeout)), nil)
+}
+
+func TestScheduledLockReportsLossOfRunLock(t *testing.T) {
+	c := startWithDueTick(t)
+	var started time.Time
+	scheduleOneRun(t, c, func(_ context.Context, lock *client.Lock, tick time.Time) error {
+		started = tick
+		verify.Equal(t, "key", lock.Key, "k")
+		verify.Error(t, lock.Err(), nil)
+
+		_, err := c.Call(t.Context(), http.MethodDelete, "/locks/k", url.Values{"id": {tick.Format(time.RFC3339)}, "force": {"true"}}, nil)
+		verify.Error(t, err, nil)
+		receive(t, "the loss", lock.Context().Done())
+		verify.Error(t, lock.Err(), client.ErrLost)
+		verify.Error(t, context.Cause(lock.Context()), client.ErrLost)
+		return nil
+	})
+	wantNotDone(t, c, started)
+}
+
+func TestSchedulePanicReleasesBothLocks(t *testing.T) {
+	c := startWithDueTick(t)
+	var started time.Time
+	defer func() {
+		verify.Equal(t, "panic", recover(), any("broken"))
+		wantNotDone(t, c, started)
+	}()
+
+	scheduleOneRun(t, c, func(_ context.Context, _ *client.Lock, tick time.Time) error {
+		started = tick
+		panic("broken")
+	})
+}
+
+// The rest of that work has run without the lock.
+func TestScheduledWorkThatReleasesItsLockHasNotSucceeded(t *testing.T) {
+	c := startWithDueTick(t)
+	var started time.Time
+	scheduleOneRun(t, c, func(_ context.Context, lock *client.Lock, tick time.Time) error {
+		started = tick
+		return lock.Release()
+	})
+	wantNotDone(t, c, started)
+}
+
+func TestScheduleAppliesMaxHoldOnlyToKey(t *testing.T) {
+	c := startWithDueTick(t)
+	maxHold := func(params url.Values) time.Duration {
+		var grant struct {
+			MaxHoldMS int64 `json:"max_hold_ms"`
+		}
+		_, err := c.Call(t.Context(), http.MethodGet, "/locks/k", params, &grant)
+		verify.Error(t, err, nil)
+		return time.Duration(grant.MaxHoldMS) * time.Millisecond
+	}
+
+	scheduleOneRun(t, c, func(_ context.Context, _ *client.Lock, tick time.Time) error {
+		verify.Equal(t, "max_hold of the key", maxHold(nil), time.Hour)
+		verify.Equal(t, "max_hold of the run", maxHold(url.Values{"id": {tick.Format(time.RFC3339)}}), 0)
+		return nil
+	}, client.MaxHold(time.Hour))
+}
+
+func TestScheduleErrorsAreInvalid(t *testing.T) {
+	c, _ := startSidecar(t)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	defer cancel()
+
+	verify.Error(t, c.Schedule(ctx, "k", "at three", nil), client.ErrInvalid)
+	verify.Error(t, c.Schedule(ctx, "", rarely, nil), client.ErrInvalid)
+	verify.Error(t, c.Schedule(ctx, "k", rarely, nil, client.MaxDelay(0)), client.ErrInvalid)
+	verify.Error(t, c.Schedule(ctx, "k", rarely, nil, client.Limit(2)), client.ErrInvalid)
+	verify.Error(t, c.Schedule(ctx, "k", rarely, nil, client.Shared()), client.ErrInvalid)
+	verify.Error(t, c.Schedule(ctx, "k", rarely, nil, client.MaxHold(-time.Second)), client.ErrInvalid)
+}
