@@ -153,6 +153,18 @@ class AsyncioTest(unittest.IsolatedAsyncioTestCase):
                 await asyncio.to_thread(await_waiter, self.id())
             self.assertTrue(await waiter)
 
+    async def test_request_does_not_check_the_locks_of_other_tasks(self):
+        """Each check can read a socket, so a semaphore would slow with each holder."""
+
+        async def enter():
+            async with locks.lock(self.id(), limit=2, wait=TIMEOUT):
+                pass
+
+        async with locks.lock(self.id(), limit=2) as lock:
+            with mock.patch.object(lock._grant, "held") as held:
+                await asyncio.create_task(enter())
+            held.assert_not_called()
+
     async def test_wait_that_blocks_the_holders_event_loop_fails(self):
         async def enter():
             with wrapped(self.id()):

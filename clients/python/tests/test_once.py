@@ -41,7 +41,7 @@ class EarlyDeadlineTest(unittest.TestCase):
     """The client's deadline passes while the sidecar still holds the lock."""
 
     def setUp(self):
-        self.enterContext(mock.patch("locksidecar._grant.CATCH_UP_TIMEOUT", 0))
+        self.enterContext(mock.patch("locksidecar._grant.MAX_CATCH_UP_PAUSES", 0))
 
     def expire(self, lock):
         lock._grant._validity.deadline = 0

@@ -16,12 +16,19 @@ def now() -> float:
     return time.monotonic()
 
 
+def sidecar_time(message: dict[str, Any]) -> float:
+    """Returns the time of a message on the sidecar's clock."""
+    milliseconds: int = message["valid_until_boottime_ms"] - message["valid_for_ms"]
+    return milliseconds / 1000
+
+
 class Validity:
     """Converts the sidecar's deadlines to the client's clock.
 
     The sidecar may run on another machine, so the offset between the clocks is
-    measured. Each message gives an upper bound, which is too high by the message's
-    delay. The lowest bound applies, so a delayed message cannot extend the lock.
+    measured. The first offset is a lower bound. Each event gives an upper bound, which is
+    too high by the event's delay. The offset rises towards it only as fast as the clocks
+    can drift, so a delayed event cannot extend the lock.
     """
 
     def __init__(self, grant: dict[str, Any], received_at: float) -> None:
@@ -37,9 +44,8 @@ class Validity:
         return valid_until + self._offset - self._margin
 
     def observe(self, message: dict[str, Any], received_at: float) -> None:
-        written_at = (message["valid_until_boottime_ms"] - message["valid_for_ms"]) / 1000
         drift = abs(received_at - self._measured_at) * MAX_DRIFT
 
-        self._offset = min(received_at - written_at, self._offset + drift)
+        self._offset = min(received_at - sidecar_time(message), self._offset + drift)
         self._measured_at = received_at
         self.deadline = self.deadline_of(message)

@@ -44,6 +44,10 @@ class InvalidRequest(Error, ValueError):
     """A key, an option or the sidecar's URL is invalid."""
 
 
+class Interrupted(Exception):
+    """Ends a wait inside the client. It never reaches the application."""
+
+
 def from_response(status: int, problem: dict[str, Any]) -> Error:
     """Converts a problem document to an exception."""
     code = str(problem.get("code", ""))

@@ -2,11 +2,25 @@
 
 import asyncio
 import threading
-from typing import Generic, Self, TypeVar
-
-from ._grant import Grant
+from collections.abc import Callable
+from typing import Generic, Protocol, Self, TypeVar
 
 E = TypeVar("E", threading.Event, asyncio.Event)
+
+
+class Holding(Protocol):
+    """A Grant, or the two of a scheduled run."""
+
+    key: str
+    fencing_token: int
+    observed: bool
+
+    @property
+    def inherited(self) -> bool: ...
+
+    def held(self) -> bool: ...
+
+    def watch(self, on_loss: Callable[[], None]) -> None: ...
 
 
 class BaseLock(Generic[E]):
@@ -14,7 +28,7 @@ class BaseLock(Generic[E]):
         self._key = key
         self._fencing_token = fencing_token
         self._lost: E = lost
-        self._grant: Grant | None = None
+        self._grant: Holding | None = None
 
     @property
     def key(self) -> str:
@@ -28,7 +42,10 @@ class BaseLock(Generic[E]):
 
     @property
     def lost(self) -> E:
-        """An event that is set when the lock is lost, or when lead ends. The work must then stop."""
+        """An event that is set when the lock is lost, or when the work of lead or schedule has ended.
+
+        The work must then stop.
+        """
         if self._grant is None:
             return self._lost
 
@@ -61,7 +78,7 @@ class Lock(BaseLock[threading.Event]):
         super().__init__(key, fencing_token, threading.Event())
 
     @classmethod
-    def _of(cls, grant: Grant) -> Self:
+    def _of(cls, grant: Holding) -> Self:
         lock = cls(grant.key, grant.fencing_token)
         lock._grant = grant
         grant.watch(lock._lost.set)
@@ -76,7 +93,7 @@ class AsyncLock(BaseLock[asyncio.Event]):
         super().__init__(key, fencing_token, asyncio.Event())
 
     @classmethod
-    def _of(cls, grant: Grant) -> Self:
+    def _of(cls, grant: Holding) -> Self:
         lock = cls(grant.key, grant.fencing_token)
         lock._grant = grant
         lost = lock._lost

@@ -4,7 +4,7 @@ import logging
 import math
 
 from ._clock import now
-from ._errors import Error
+from ._errors import Error, Interrupted
 from ._network import out_of_descriptors
 from ._runtime import Background, Runtime
 from ._transport import Transport
@@ -73,6 +73,8 @@ class Check:
         kind = "status"
         try:
             problem = await self._find_problem(now() + CHECK_TIMEOUT)
+        except Interrupted:
+            return
         except Error as error:
             if error.status or out_of_descriptors(error.__cause__):
                 return  # this says nothing about the request that waits

@@ -7,6 +7,7 @@ from ._clock import now
 
 FIRST_PAUSE = 0.05
 MAX_PAUSE = 1.0
+CAMPAIGN_PAUSE = 0.25  # after a loss
 RESPONSE_TIMEOUT = 15.0  # in addition to the wait
 DEFAULT_MAX_WAIT = 3600.0
 MAX_EXACT_WAIT = 86400.0  # longer waits are sent as forever

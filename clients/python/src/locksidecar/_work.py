@@ -2,8 +2,9 @@
 
 import asyncio
 import concurrent.futures
+import functools
 import inspect
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 T = TypeVar("T")
@@ -13,7 +14,9 @@ def not_deferred(result: T) -> T:
     """Checks the result of a function that was called without await."""
     if inspect.iscoroutine(result):
         result.close()
-        raise TypeError("work is a coroutine function; use once_async or lead_async, or decorate an async def")
+        raise TypeError(
+            "work is a coroutine function; use once_async, lead_async or schedule_async, or decorate an async def"
+        )
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise TypeError("work returned a generator, which would not run under the lock")
     return result
@@ -34,3 +37,29 @@ def check_succeeded(result: object) -> None:
     if isinstance(result, (concurrent.futures.Future, asyncio.Future)):
         if not result.done() or result.cancelled() or result.exception() is not None:
             raise TypeError("work returned a future that has not succeeded; wait for its result inside the work")
+
+
+def check_scheduled(work: Callable[..., object], is_async: bool) -> None:
+    """Checks a function before its first call, which may be hours away."""
+    if not callable(work):
+        raise TypeError(f"work must be a function, not {type(work).__name__}")
+
+    function = work
+    while isinstance(function, functools.partial):
+        function = function.func
+    candidates = [function, type(function).__call__]
+    if any(inspect.isgeneratorfunction(each) or inspect.isasyncgenfunction(each) for each in candidates):
+        raise TypeError("work is a generator function, which would not run under the lock")
+    if not is_async and any(map(inspect.iscoroutinefunction, candidates)):
+        raise TypeError("work is a coroutine function; use schedule_async")
+    if is_async and not any(map(inspect.iscoroutinefunction, [*candidates, inspect.unwrap(function)])):
+        raise TypeError("work must be an async def or a functools.partial of one; for other functions, use schedule")
+
+    try:
+        signature = inspect.signature(work, follow_wrapped=False)
+    except (TypeError, ValueError):
+        return  # some built-in functions and mocks have no signature
+    try:
+        signature.bind("lock", "tick")
+    except TypeError as error:
+        raise TypeError(f"work must accept the arguments (lock, tick): {error}") from None
