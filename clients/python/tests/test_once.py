@@ -104,22 +104,26 @@ token.write(b"token")
 os.environ["LOCKSIDECAR_API_TOKEN_FILE"] = token.name
 locks = locksidecar.Client(os.environ["LOCKSIDECAR_URL"].replace("127.0.0.1", sys.argv[2]))
 resource.setrlimit(resource.RLIMIT_NOFILE, (32, 32))
-exhausted = threading.Event()
+exhausted, returned = threading.Event(), threading.Event()
 
 def take_descriptors():
-    while True:
-        try:
-            os.dup(0)
-        except OSError:
-            exhausted.set()
+    with contextlib.ExitStack() as taken:
+        while not returned.is_set():
+            try:
+                taken.callback(os.close, os.dup(0))
+            except OSError:
+                exhausted.set()
 
 def work(lock):
     while idle := locks._transport._take_idle():
         idle.close()
-    threading.Thread(target=take_descriptors, daemon=True).start()
+    threading.Thread(target=take_descriptors).start()
     exhausted.wait()
 
-print(locks.once(sys.argv[1], sys.argv[2], work), flush=True)
+try:
+    print(locks.once(sys.argv[1], sys.argv[2], work))
+finally:
+    returned.set()  # at exit, glibc needs a descriptor to end a daemon thread, or it aborts
 """
         for host in ("127.0.0.1", "localhost"):
             self.assertEqual(run_program(self, program, self.id(), host), "True")
