@@ -43,13 +43,20 @@ export interface OnceOptions extends WaitOptions {
   keepMs?: number;
 }
 
+export interface ScheduleOptions extends LeadOptions {
+  /** Stops the schedule: no new run starts. It does not abort the signal of a run in progress. */
+  signal?: AbortSignal;
+  /** Drops a tick that cannot start within this time. At least 1 second. */
+  maxDelayMs?: number;
+}
+
 export interface Lock {
   readonly key: string;
   /** Higher than the token of every earlier holder of the key. */
   readonly fencingToken: number;
   /**
-   * Aborted with a {@link LockLostError} if the lock is lost or {@link Client.lead} releases it,
-   * and when the caller's signal is aborted.
+   * Aborted with a {@link LockLostError} if the lock is lost, or {@link Client.lead} or
+   * {@link Client.schedule} releases it. Except in `schedule`, the caller's signal aborts it too.
    */
   readonly signal: AbortSignal;
   /** False after a loss or release. It reads the clock, so it also works while the event loop is blocked. */
@@ -64,6 +71,9 @@ export interface DisposableLock extends Lock {
 }
 
 export type Work<T> = (lock: Lock) => T | PromiseLike<T>;
+
+/** `tick` is the scheduled time. The run has succeeded unless the function throws or its promise rejects. */
+export type ScheduledWork = (lock: Lock, tick: Date) => unknown;
 
 export interface Holder {
   pod: string;
@@ -105,6 +115,17 @@ export class Client {
    */
   lead<T>(key: string, work: Work<T>): Promise<T>;
   lead<T>(key: string, options: LeadOptions, work: Work<T>): Promise<T>;
+
+  /**
+   * Runs `work` for each tick of a cron expression, in one of the processes that make this call.
+   * If `work` throws, loses the lock or dies, another process runs that tick, so it must be
+   * idempotent. Failures are process warnings, and the schedule goes on.
+   *
+   * It resolves when `options.signal` is aborted and a run in progress has ended. It rejects only
+   * at the start, such as for an invalid expression.
+   */
+  schedule(key: string, cron: string, work: ScheduledWork): Promise<void>;
+  schedule(key: string, cron: string, options: ScheduleOptions, work: ScheduledWork): Promise<void>;
 
   /** Returns the holders in all pods. The result can be out of date. */
   holders(key: string, options?: CancelOptions): Promise<Holders>;

@@ -9,7 +9,7 @@ const { Grant, checkGrant } = require('./grant');
 const { checkString, duration } = require('./options');
 const { outagesOf } = require('./outage');
 const { backoff, now, sleep, throwIfAborted } = require('./time');
-const { Validity } = require('./validity');
+const { MAX_DRIFT, Validity, sidecarTime } = require('./validity');
 
 /** How much longer than its wait a request can take. */
 const RESPONSE_TIMEOUT_MS = 15 * 1000;
@@ -140,25 +140,30 @@ async function prepareRecord(settings, grant, signal) {
 }
 
 /**
- * Returns the validity of a grant that has just been read.
+ * Returns the validity of a grant that has just been read. It assumes the oldest possible
+ * response, so that no delay can extend the validity.
  * @param {import('./settings').Settings} settings
  * @param {import('./grant').GrantMessage} grant
  * @param {number} sentAt
  * @param {AbortSignal} [signal]
  */
 async function measure(settings, grant, sentAt, signal) {
-  const validity = new Validity(grant, now());
-  if (now() - sentAt <= PROMPT_RESPONSE_MS) return validity;
+  const readAt = now();
+  let writtenAt = sentAt + (Number(grant.waited_ms) || 0) * (1 - MAX_DRIFT);
+  if (writtenAt > readAt) writtenAt = sentAt; // the clocks disagree, as after a suspension
+  if (readAt - writtenAt <= PROMPT_RESPONSE_MS) return new Validity(grant, writtenAt);
 
-  // Either the request has waited, or the response is old. A second request shows which.
+  // Either the response is old, or it was written later. A second request shows which.
   const timeoutMs = Math.min(grant.valid_for_ms, MEASUREMENT_TIMEOUT_MS);
   try {
     const current = await checkGrant(settings, grant, timeoutMs, signal);
+    const age = Math.max(0, sidecarTime(current) - sidecarTime(grant));
+    const validity = new Validity(grant, Math.max(writtenAt, readAt - age));
     validity.observe(current, now());
+    return validity;
   } catch {
-    validity.observe(grant, sentAt); // assume the oldest possible response
+    return new Validity(grant, writtenAt);
   }
-  return validity;
 }
 
 module.exports = { acquire };

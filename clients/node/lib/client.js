@@ -1,17 +1,16 @@
 'use strict';
 
-const { isGeneratorObject } = require('node:util/types');
-
 const { acquire } = require('./acquire');
-const { InvalidRequestError, codeOf, isTemporary } = require('./errors');
+const { codeOf, isTemporary } = require('./errors');
 const { Exchange, call } = require('./exchange');
 const { parseHolders } = require('./holders');
 const { checkOptions, checkString, optionsAndWork } = require('./options');
 const { outagesOf } = require('./outage');
+const { Schedule } = require('./schedule');
 const { loadSettings } = require('./settings');
-const { backoff, sleep, throwIfAborted } = require('./time');
+const { CAMPAIGN_PAUSE_MS, backoff, sleep, throwIfAborted } = require('./time');
+const { checkResult } = require('./work');
 
-const CAMPAIGN_PAUSE_MS = 250;
 const READ_TIMEOUT_MS = 15 * 1000;
 /** Three times the interval of a stream's keep-alive comments. */
 const SILENCE_TIMEOUT_MS = 30 * 1000;
@@ -92,6 +91,17 @@ class Client {
 
   /**
    * @param {string} key
+   * @param {string} cron
+   * @param {Options | import('..').ScheduledWork} first
+   * @param {import('..').ScheduledWork} [second]
+   */
+  async schedule(key, cron, first, second) {
+    const [options, work] = optionsAndWork('schedule', first, second);
+    await new Schedule(this.settings, key, cron, options, work).run();
+  }
+
+  /**
+   * @param {string} key
    * @param {import('..').CancelOptions} [options]
    */
   async holders(key, options = {}) {
@@ -151,10 +161,7 @@ async function runAsLeader(grant, work) {
 async function run(grant, work, success) {
   let result;
   try {
-    result = await work(grant.toLock());
-    if (isGeneratorObject(result)) {
-      throw new InvalidRequestError({ title: 'invalid work', detail: 'it returned a generator, which would not run under the lock' });
-    }
+    result = checkResult(await work(grant.toLock()));
   } catch (error) {
     await grant.release().catch(() => {}); // grant.loss has the only possible error
     // The AbortError of a Node.js API is not the work's own error: its cause is the loss.

@@ -12,7 +12,7 @@ const MAX_TEXT_LENGTH = 16 << 20;
 /**
  * @typedef {object} Request
  * @property {string} method
- * @property {'locks' | 'holders'} [route] absent for the status
+ * @property {'locks' | 'holders' | 'schedules' | 'last-success'} [route] absent for the status
  * @property {string} [key]
  * @property {Record<string, string | number | boolean | undefined>} [params]
  * @property {boolean} [stream]

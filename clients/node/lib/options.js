@@ -2,7 +2,7 @@
 
 const { InvalidRequestError } = require('./errors');
 
-/** @typedef {import('..').LockOptions & import('..').OnceOptions} Options */
+/** @typedef {import('..').LockOptions & import('..').OnceOptions & import('..').ScheduleOptions} Options */
 
 const LEAD = ['signal', 'ttlMs', 'maxHoldMs', 'note'];
 const ALLOWED = {
@@ -11,6 +11,7 @@ const ALLOWED = {
   lead: LEAD,
   lock: [...LEAD, 'waitMs', 'limit', 'shared'],
   once: [...LEAD, 'waitMs', 'keepMs'],
+  schedule: [...LEAD, 'maxDelayMs'],
 };
 
 const MIN_KEEP_MS = 1000;
@@ -50,11 +51,11 @@ function checkString(name, value) {
 
 /**
  * Parses the arguments `[options], work`.
- * @template T
+ * @template {Function} W
  * @param {keyof typeof ALLOWED} kind
- * @param {Options | import('..').Work<T>} options
- * @param {import('..').Work<T>} [work]
- * @returns {[Options, import('..').Work<T>]}
+ * @param {Options | W} options
+ * @param {W} [work]
+ * @returns {[Options, W]}
  */
 function optionsAndWork(kind, options = {}, work) {
   if (typeof options === 'function' && work === undefined) return [{}, options];

@@ -34,13 +34,13 @@ class OutageLog {
     const state = this.kinds.size === 0 ? 'unavailable; still waiting for' : 'still unavailable at';
     this.kinds.add(kind);
     this.warnedAt = now();
-    process.emitWarning(`locks are ${state} ${this.settings.url}: ${cause}`, 'LocksidecarWarning');
+    warn(`locks are ${state} ${this.settings.url}: ${cause}`);
   }
 
   succeeded() {
     if (this.kinds.size === 0) return;
     this.kinds.clear();
-    process.emitWarning(`locks are available again at ${this.settings.url}`, 'LocksidecarWarning');
+    warn(`locks are available again at ${this.settings.url}`);
   }
 
   /**
@@ -93,4 +93,9 @@ function outagesOf(settings) {
   return log;
 }
 
-module.exports = { outagesOf };
+/** @param {string} message */
+function warn(message) {
+  process.emitWarning(message, 'LocksidecarWarning');
+}
+
+module.exports = { outagesOf, warn };

@@ -6,6 +6,8 @@ const { performance } = require('node:perf_hooks');
 
 /** A longer timeout would fire at once. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+/** The pause before lead or schedule tries again after a loss. */
+const CAMPAIGN_PAUSE_MS = 250;
 
 /** Returns the monotonic time in milliseconds. */
 const now = () => performance.now();
@@ -94,4 +96,4 @@ function backoff(failures) {
   return Math.min(50 * 2 ** failures, 1000) * (0.5 + Math.random() / 2);
 }
 
-module.exports = { alarm, backoff, now, onAbort, pendingInput, sleep, throwIfAborted };
+module.exports = { CAMPAIGN_PAUSE_MS, alarm, backoff, now, onAbort, pendingInput, sleep, throwIfAborted };

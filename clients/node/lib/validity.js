@@ -9,8 +9,9 @@ const MAX_MARGIN_MS = 500;
 /**
  * Converts the sidecar's deadlines to this process's clock.
  *
- * Each message gives an upper bound for the offset between the clocks, which is too high by
- * the message's delay. The lowest bound applies, so a late message cannot extend the lock.
+ * The first offset between the clocks is a lower bound. Each event gives an upper bound, which
+ * is too high by the event's delay. The offset rises towards it only as fast as the clocks can
+ * drift, so a late event cannot extend the lock.
  */
 class Validity {
   /**
@@ -40,4 +41,12 @@ class Validity {
   }
 }
 
-module.exports = { Validity };
+/**
+ * Returns the time of a message on the sidecar's clock, or 0 if it has no validity.
+ * @param {Message} message
+ */
+function sidecarTime(message) {
+  return message.valid_until_boottime_ms - message.valid_for_ms || 0;
+}
+
+module.exports = { MAX_DRIFT, Validity, sidecarTime };

@@ -28,6 +28,10 @@ declare module 'node:timers' {
   export function clearTimeout(timer: object): void;
   export function setImmediate(callback: () => void): object;
 }
+declare module 'node:util' {
+  export function inspect(value: unknown): string;
+}
 declare module 'node:util/types' {
+  export function isGeneratorFunction(value: unknown): boolean;
   export function isGeneratorObject(value: unknown): boolean;
 }
