@@ -34,7 +34,8 @@ final class Callbacks {
     return false;
   }
 
-  private static boolean isExiting(Thread thread) {
+  /** Reports whether the thread has called System.exit, from which it never returns. */
+  static boolean isExiting(Thread thread) {
     return Arrays.stream(thread.getStackTrace()).anyMatch(frame ->
         frame.getClassName().equals("java.lang.Runtime") && frame.getMethodName().equals("exit"));
   }

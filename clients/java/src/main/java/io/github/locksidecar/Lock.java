@@ -33,7 +33,8 @@ public abstract class Lock implements AutoCloseable {
   /**
    * Releases the lock, even if the thread is interrupted. Later calls do nothing.
    *
-   * @throws LockLostException if the lock was lost at any time
+   * @throws LockLostException if the lock was lost at any time, or if {@link #isHeld} or {@link
+   *     #lost} may have told the work so
    */
   @Override
   public abstract void close();

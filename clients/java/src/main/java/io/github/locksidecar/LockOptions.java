@@ -16,6 +16,7 @@ public final class LockOptions {
     Double ttlMs;
     Double maxHoldMs;
     Double keepMs;
+    Double maxDelayMs;
     String note;
     Integer limit;
     Boolean shared;
@@ -71,6 +72,14 @@ public final class LockOptions {
     return with(copy -> copy.keepMs = millis("keep", keep));
   }
 
+  /**
+   * Makes {@link Locks#schedule} drop a tick that cannot start within this time, which is at least
+   * 1 second. By default, a tick can start until the next one.
+   */
+  public LockOptions withMaxDelay(Duration maxDelay) {
+    return with(copy -> copy.maxDelayMs = millis("max_delay", maxDelay));
+  }
+
   double waitMs() {
     return values.waitMs;
   }
@@ -81,6 +90,32 @@ public final class LockOptions {
 
   LockOptions withUnlimitedWait() {
     return with(copy -> copy.waitMs = Double.POSITIVE_INFINITY);
+  }
+
+  /** Returns the options for a scheduled run's lock KEY. */
+  LockOptions forRun(String defaultNote, double waitMs) {
+    return with(copy -> {
+      copy.waitMs = waitMs;
+      copy.note = values.note == null ? defaultNote : values.note;
+    });
+  }
+
+  /** Returns the options for its lock KEY@ID, which must outlast the wait for KEY. */
+  LockOptions forTick(String defaultNote, double waitMs) {
+    return forRun(defaultNote, waitMs).withMaxHold(Duration.ZERO);
+  }
+
+  /** Adds the parameters that the sidecar checks before the first tick. */
+  Request addToSchedule(Request request) {
+    return request
+        .withMillis("max_delay", values.maxDelayMs)
+        .withMillis("ttl", values.ttlMs)
+        .withMillis("max_hold", values.maxHoldMs)
+        .with("note", values.note);
+  }
+
+  boolean isExclusive() {
+    return values.shared == null && (values.limit == null || values.limit == 1);
   }
 
   /** Adds the parameters that are the same in each attempt. */
@@ -99,6 +134,7 @@ public final class LockOptions {
     copy.ttlMs = values.ttlMs;
     copy.maxHoldMs = values.maxHoldMs;
     copy.keepMs = values.keepMs;
+    copy.maxDelayMs = values.maxDelayMs;
     copy.note = values.note;
     copy.limit = values.limit;
     copy.shared = values.shared;

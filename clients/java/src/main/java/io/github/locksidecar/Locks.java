@@ -62,6 +62,31 @@ public interface Locks {
   <E extends Exception> void lead(String key, LockOptions options, Work<E> work)
       throws E, InterruptedException;
 
+  /** Starts a schedule with the default options. */
+  default Schedule schedule(String key, String cron, ScheduledWork work) {
+    return schedule(key, cron, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Runs the work at each tick of a cron expression, on one of the processes that make this call.
+   * The schedule has a thread of its own. This method returns after one request to the sidecar,
+   * even if the sidecar is unavailable.
+   *
+   * <p>A run has succeeded when the work returns, so the work must wait for any future and commit
+   * any transaction. If the work throws, the failure is logged and another process tries the tick.
+   * If the lock is lost, the work is interrupted and any process can try again. A crash after the
+   * last write repeats the run too, so the work must be idempotent.
+   *
+   * <p>The options for the TTL, max_hold, the note and max_delay apply.
+   *
+   * @param cron an expression such as {@code CRON_TZ=Europe/Berlin 0 3 * * *}, without seconds
+   * @throws InvalidRequestException if the key, the expression or an option is invalid
+   * @throws UnavailableException if the sidecar denies access, or is older than 0.7.0
+   */
+  default Schedule schedule(String key, String cron, LockOptions options, ScheduledWork work) {
+    throw new UnsupportedOperationException(getClass().getName() + " does not implement schedule");
+  }
+
   /** Returns the holders in all pods. */
   Holders holders(String key) throws InterruptedException;
 

@@ -6,6 +6,9 @@ final class Release {
   private static final double RECORD_TIMEOUT_MS = 60_000;
   private static final long RECORD_PAUSE_MS = 250;
 
+  /** Short, because the next run waits for the key meanwhile. */
+  private static final double LAST_SUCCESS_TIMEOUT_MS = 5000;
+
   private final Sidecar sidecar;
   private final Json grant;
 
@@ -54,6 +57,27 @@ final class Release {
           throw new UnavailableException(new Problem(e.status(), e.code(), title, e.detail()));
         }
         responseMissed |= e instanceof NoResponseException;
+      }
+      Thread.sleep(RECORD_PAUSE_MS);
+    }
+  }
+
+  /** Records the run with this ID as the last success of the grant's key. */
+  void recordLastSuccess(String id, double keepMs) throws InterruptedException {
+    Request request =
+        new Request("POST", "last-success", grant.string("key"))
+            .with("id", id)
+            .with("fencing_token", grant.number("fencing_token").orElse(0))
+            .withMillis("keep", keepMs);
+    double deadline = Background.now() + LAST_SUCCESS_TIMEOUT_MS;
+    while (true) {
+      try {
+        sidecar.call(request, TIMEOUT_MS);
+        return;
+      } catch (LockException e) {
+        if (!e.isTemporary() || Background.now() >= deadline) {
+          throw e;
+        }
       }
       Thread.sleep(RECORD_PAUSE_MS);
     }

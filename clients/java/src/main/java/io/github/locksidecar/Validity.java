@@ -5,12 +5,13 @@ import java.util.OptionalLong;
 /**
  * Converts the sidecar's deadlines to {@link Background#now}.
  *
- * <p>Each message gives an upper bound for the offset between the clocks, which is too high by the
- * message's delay. The lowest bound applies, so a late message cannot extend the lock.
+ * <p>The first offset between the clocks is a lower bound. Each event gives an upper bound, which
+ * is too high by the event's delay. The offset rises towards it only as fast as the clocks can
+ * drift, so a late event cannot extend the lock.
  */
 final class Validity {
   /** The clocks may drift apart by 0.1 %, which is twice the largest correction of NTP. */
-  private static final double MAX_DRIFT = 0.001;
+  static final double MAX_DRIFT = 0.001;
 
   private static final double MAX_MARGIN_MS = 500;
 
@@ -25,6 +26,12 @@ final class Validity {
     observe(grant, readAt);
   }
 
+  /** Returns the time of a message on the sidecar's clock. */
+  static long sidecarTime(Json message) {
+    long validUntil = message.number("valid_until_boottime_ms").orElse(0);
+    return validUntil - message.number("valid_for_ms").orElse(0);
+  }
+
   void observe(Json message, double readAt) {
     OptionalLong validFor = message.number("valid_for_ms");
     OptionalLong validUntil = message.number("valid_until_boottime_ms");
@@ -32,9 +39,8 @@ final class Validity {
       return;
     }
 
-    long writtenAt = validUntil.getAsLong() - validFor.getAsLong();
     double drift = Math.abs(readAt - measuredAt) * MAX_DRIFT;
-    offset = Math.min(readAt - writtenAt, offset + drift);
+    offset = Math.min(readAt - sidecarTime(message), offset + drift);
     measuredAt = readAt;
     deadline = validUntil.getAsLong() + offset - marginMs;
   }
