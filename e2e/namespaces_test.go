@@ -47,13 +47,18 @@ func TestNamespacesKeepTheirOwnLeases(t *testing.T) {
 	verify.Contains(t, "production's Lease", h.kubectl("get", lease), production.namespace+"/holder")
 }
 
-// With the chart of 0.4.0, two namespaces share the Leases in the release's namespace. A pod
-// that starts after the upgrade must wait for a holder that started before it.
 func TestUpgradeKeepsLeases(t *testing.T) {
 	skipIfShort(t)
+	t.Run("0.4.0", func(t *testing.T) { testUpgradeKeepsLeases(t, chartOf(t, "62c2864")) })
+	t.Run("0.6.0", func(t *testing.T) { testUpgradeKeepsLeases(t, chartOf(t, "5f9f222")) })
+}
+
+// With the earlier chart, two namespaces share the Leases in the release's namespace. A pod
+// that starts after the upgrade must wait for a holder that started before it.
+func testUpgradeKeepsLeases(t *testing.T, chart string) {
 	before := getCluster(t).newScenario(t, "before")
 	after := before.newScenario(t, "after")
-	h := installChartForLeases(chartOf(t, "62c2864"), before, before.newScenario(t, "upgrade-release"), before.alsoIn(after)...)
+	h := installChartForLeases(chart, before, before.newScenario(t, "upgrade-release"), before.alsoIn(after)...)
 	before.startInjected("holder", before.worker("-bind", "-ttl=10s"))
 	before.await(time.Minute, "the holder has the lock", eventFrom(journal.Enter, "holder", time.Time{}))
 

@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
 // These programs supply the application's side of a README's code, and its shutdown.
@@ -44,7 +42,7 @@ func main() {
 }
 `
 
-func prepareGo(t *testing.T, code readmeCode) []string {
+func prepareGo(t *testing.T, source string, code readmeCode) []string {
 	code.first = regexp.MustCompile(`^import .*`).ReplaceAllString(code.first, "")
 	declaration := regexp.MustCompile(`^(for )?(\w+, err) := `)
 	program := code.fill(goProgram, "{ key := %q; _ = key\n%s\n}\n", func(call string) string {
@@ -59,7 +57,7 @@ func prepareGo(t *testing.T, code readmeCode) []string {
 	})
 
 	binary := filepath.Join(t.TempDir(), "program")
-	compile(t, "go", "build", "-buildvcs=false", "-o", binary, writeProgram(t, "main.go", program))
+	compile(t, "go", "build", "-C", filepath.Join(source, "client"), "-buildvcs=false", "-o", binary, writeProgram(t, "main.go", program))
 	return []string{binary}
 }
 
@@ -76,7 +74,7 @@ finally:
     print("stopped")
 `
 
-func preparePython(t *testing.T, code readmeCode) []string {
+func preparePython(t *testing.T, source string, code readmeCode) []string {
 	program := code.fill(pythonProgram, "key = %q\n%s\n", func(call string) string {
 		switch {
 		case strings.HasPrefix(call, "@"):
@@ -90,7 +88,7 @@ func preparePython(t *testing.T, code readmeCode) []string {
 		}
 	})
 
-	path := "PYTHONPATH=" + filepath.Join(sidecartest.Root, "clients/python/src")
+	path := "PYTHONPATH=" + filepath.Join(source, "clients/python/src")
 	return []string{"env", path, "/usr/bin/python3", "-Bu", writeProgram(t, "program.py", program)}
 }
 
@@ -114,7 +112,7 @@ process.once('beforeExit', () => console.log('stopped'));
 LEADER
 `
 
-func prepareNode(t *testing.T, code readmeCode) []string {
+func prepareNode(t *testing.T, source string, code readmeCode) []string {
 	program := code.fill(nodeProgram, "{ const key = %q;\n%s\n}\n", func(call string) string {
 		if strings.HasPrefix(call, "for await") {
 			return call + " break;"
@@ -130,7 +128,7 @@ func prepareNode(t *testing.T, code readmeCode) []string {
 
 	path := writeProgram(t, "program.mjs", program)
 	module := filepath.Join(filepath.Dir(path), "node_modules/locksidecar")
-	if err := os.CopyFS(module, os.DirFS(filepath.Join(sidecartest.Root, "clients/node"))); err != nil {
+	if err := os.CopyFS(module, os.DirFS(filepath.Join(source, "clients/node"))); err != nil {
 		t.Fatal(err)
 	}
 	return []string{"node", path}
@@ -169,13 +167,13 @@ public class Program {
 }
 `
 
-func prepareJava(t *testing.T, code readmeCode) []string {
+func prepareJava(t *testing.T, source string, code readmeCode) []string {
 	code.leader = strings.Replace(code.leader, "serveUntilInterrupted()", "serveUntilInterrupted(lock)", 1)
 	const scope = "try { String key = %q;\n%s\n} catch (CancellationException watchEnded) {}\n"
 	path := writeProgram(t, "Program.java", code.fill(javaProgram, scope, func(call string) string { return call + ";" }))
 
 	classes := filepath.Dir(path)
-	client, _ := filepath.Glob(filepath.Join(sidecartest.Root, "clients/java/src/main/java/io/github/locksidecar/*.java")) // the pattern is valid
+	client, _ := filepath.Glob(filepath.Join(source, "clients/java/src/main/java/io/github/locksidecar/*.java")) // the pattern is valid
 	compile(t, "javac", append([]string{"-J-XX:TieredStopAtLevel=1", "-d", classes, path}, client...)...)
 	return []string{"java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Program"}
 }

@@ -20,7 +20,7 @@ import (
 var clientLanguages = []struct {
 	name     string
 	readme   string
-	prepare  func(t *testing.T, code readmeCode) (command []string)
+	prepare  func(t *testing.T, source string, code readmeCode) (command []string) // with the client of a source tree
 	exitCode int
 }{
 	{"go", "client/README.md", prepareGo, 0},
@@ -42,7 +42,7 @@ func TestReleasedReadmes(t *testing.T) {
 					}
 				}
 
-				command := language.prepare(t, parseReadme(t, introduction))
+				command := language.prepare(t, current.sourceDir(), parseReadme(t, introduction))
 				s := current.serve(t, "REDIS_MODE=memory")
 				program := sidecartest.Launch(t, sidecartest.Command(t, command[0], s.client(), command[1:]...))
 				program.Await("leading")
@@ -58,9 +58,12 @@ func TestReleasedReadmes(t *testing.T) {
 	})
 }
 
-// leaders counts the held keys among those that the READMEs use for a leader.
+// leaderKeys are the keys that the READMEs use for a leader.
+var leaderKeys = []string{"leader", "scheduler"}
+
+// leaders counts the leaderKeys that are held.
 func leaders(t *testing.T, s *sidecar) (count int) {
-	for _, key := range []string{"leader", "scheduler"} {
+	for _, key := range leaderKeys {
 		if s.Call("GET", "/locks/"+key).Status == http.StatusOK {
 			count++
 		}

@@ -51,6 +51,8 @@ const (
 
 	// On the stores that keep records, a sidecar lists only its next waiters and counts the others.
 	unlistedWaiters feature = 5
+
+	waitInGrants feature = 7 // waited_ms
 )
 
 func (v *version) has(f feature) bool { return v.number >= int(f) }

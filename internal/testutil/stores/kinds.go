@@ -66,7 +66,7 @@ var (
 		Semaphores: true, Records: true, start: startKubernetes,
 	}
 	ZooKeeper = &Kind{
-		Name: "zookeeper", StoreKind: "zookeeper", AddressSetting: "ZOOKEEPER_ADDRS",
+		Name: "zookeeper", StoreKind: "zookeeper", AddressSetting: "ZOOKEEPER_ADDRS", Since: "0.6.0",
 		Semaphores: true, Records: true, start: startZooKeeper,
 	}
 
