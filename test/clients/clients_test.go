@@ -26,6 +26,11 @@ var scenarios = []struct {
 	{"cause_max_hold", causeMaxHold},
 	{"drain_is_no_shutdown", drainIsNoShutdown},
 
+	// The time in the queue does not shorten the validity, and no delay extends it.
+	{"wait_beyond_ttl", waitBeyondTTL},
+	{"delayed_grant", delayedGrant},
+	{"paused_during_wait", pausedDuringWait},
+
 	// Leaving the block reports any loss, and does not hide the work's error.
 	{"loss_found_on_release", lossFoundOnRelease},
 	{"loss_keeps_work_error", lossKeepsWorkError},

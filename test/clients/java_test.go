@@ -28,6 +28,28 @@ func TestJavaSpecifics(t *testing.T) {
 		launch(t, startSidecar(t), "Specifics", "prompt").WantExit(0)
 	})
 
+	// At a breakpoint, the client's timer runs out although the sidecar renews the lock.
+	t.Run("close_after_missed_renewals", func(t *testing.T) {
+		t.Parallel()
+		s := startSidecar(t)
+		d := startDriver(t, slices.Concat(command[:len(command)-1], []string{"Driver"}), "LOCKSIDECAR_URL="+s.proxy(dropRenewals))
+		revoked := d.hold("key=revoked", "ttl_ms=6000", "unwatched=true")
+		watched := d.hold("key=watched", "ttl_ms=6000")
+		kept := d.hold("key=kept", "ttl_ms=6000", "unwatched=true")
+		s.awaitGrant("kept", kept.token, "the first validity has ended", func(g grant) bool { return g.HeldForMS > 6000 })
+
+		kept.leave()
+		s.wantFree("kept")
+		watched.send("leave").wantAfterLoss("error", "kind=lost")
+		s.revoke("revoked")
+		revoked.send("leave").want("error", "kind=lost")
+	})
+
+	t.Run("closing_and_interrupting_schedules", func(t *testing.T) {
+		t.Parallel()
+		launch(t, startSidecar(t), "Schedules").WantExit(7) // the last test exits from its work
+	})
+
 	t.Run("exit_from_lost_during_shutdown", func(t *testing.T) {
 		t.Parallel()
 		s := startSidecar(t)

@@ -140,3 +140,87 @@ test('every error is exported, and can be created with or without a message', as
     assert.equal(new Type('the text').message, 'the text');
   }
 });
+
+async function lastSuccess(key) {
+  const response = await fetch(`${process.env.LOCKSIDECAR_URL}/last-success/${key}`, { headers: { Accept: 'application/json' } });
+  const { last_success } = await response.json();
+  return last_success && new Date(last_success.id);
+}
+
+/** Runs one tick, during which the schedule is stopped. Returns the tick and the warnings. */
+async function runOneTick(key, options, work) {
+  const stop = new AbortController();
+  const result = { warnings: [] };
+  const collect = ({ message }) => message.includes(`"${key}"`) && result.warnings.push(message);
+  process.on('warning', collect);
+  await locks.schedule(key, '@every 1s', { ...options, signal: stop.signal }, (lock, tick) => {
+    result.tick = tick;
+    stop.abort();
+    return work(lock);
+  });
+  process.off('warning', collect);
+  return result;
+}
+
+test('a stop leaves the signal of a run alone, and the end of the run aborts it', async () => {
+  let signal;
+  const { tick } = await runOneTick('stopped', {}, async (lock) => {
+    signal = lock.signal;
+    await sleep(1, undefined, { signal });
+  });
+  assert.deepEqual(await lastSuccess('stopped'), tick);
+  assert.equal(signal.aborted, true);
+});
+
+test('synchronous work notices the loss of the tick', async () => {
+  const stop = new AbortController();
+  let held = true;
+  await locks.schedule('blocked', '@every 1s', { signal: stop.signal }, (lock, tick) => {
+    stop.abort();
+    const url = `${process.env.LOCKSIDECAR_URL}/locks/blocked@${tick.toISOString().replace('.000', '')}?force=true`;
+    execFileSync(process.execPath, ['-e', 'fetch(process.argv[1], { method: "DELETE" })', url]);
+    for (const giveUpAt = Date.now() + 30000; held && Date.now() < giveUpAt; ) held = lock.held;
+  });
+  assert.equal(held, false);
+  assert.equal(await lastSuccess('blocked'), null);
+});
+
+test('a run fails if it releases its lock, returns a generator or throws something that is no error', async () => {
+  const cases = [
+    ['released', (lock) => lock.release(), /has failed: the work has released the lock/],
+    ['generator', () => (function* () {})(), /has failed: .*generator/],
+    ['undefined', () => Promise.reject(), /has failed: undefined/],
+  ];
+  await Promise.all(
+    cases.map(async ([key, work, message]) => {
+      assert.match((await runOneTick(key, {}, work)).warnings.join(), message);
+      assert.equal(await lastSuccess(key), null);
+    }),
+  );
+});
+
+test('schedule rejects wrong arguments at once', async () => {
+  for (const [args, message] of [
+    [['k', '@yearly', function* () {}], /generator function/],
+    [['k', () => {}], /invalid work/],
+    [['k', 60, () => {}], /invalid cron/],
+    [['k', '@yearly', { waitMs: 0 }, () => {}], /invalid option waitMs/],
+  ]) {
+    await assert.rejects(locks.schedule(...args), { name: 'InvalidRequestError', message });
+  }
+});
+
+test('many schedules share a few connections, and one signal stops them all', async (t) => {
+  const { client } = startSidecar(t);
+  const stop = new AbortController();
+  const start = (key, work, cron = '@yearly') => client.schedule(key, cron, { signal: stop.signal }, work);
+  const idle = Array.from({ length: 200 }, (_, i) => start(`idle/${i}`, () => {}));
+
+  let connections;
+  const work = () => {
+    connections = client.settings.pools.calls.open.size;
+    stop.abort();
+  };
+  await Promise.all([...idle, start('last', work, '@every 1s')]);
+  assert.ok(connections <= 10, `${connections} connections`);
+});

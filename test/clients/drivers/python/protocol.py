@@ -6,6 +6,7 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 import locksidecar
+from locksidecar._grant import Grant
 
 MESSAGES = ("leave", "fail", "check")
 
@@ -51,7 +52,7 @@ def write_holders(task: str, state: locksidecar.Holders) -> None:
 
 
 def write_lost(task: str, lock: locksidecar.Lock | locksidecar.AsyncLock) -> None:
-    assert lock._grant is not None
+    assert isinstance(lock._grant, Grant)
     write(task, "lost", cause=lock._grant.loss)  # an application gets the cause with LockLost, after the block
 
 
