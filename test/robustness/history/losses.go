@@ -20,9 +20,10 @@ type LossReport struct {
 
 // LoggedLoss is one "lock lost" message.
 type LoggedLoss struct {
-	Key   string
-	Token int64
-	Cause string
+	Key     string
+	Token   int64
+	Cause   string
+	HeldFor time.Duration
 }
 
 const (
@@ -43,25 +44,26 @@ func checkLossReports(h History) (found []Violation) {
 			if c.Sidecar != report.Sidecar || c.Direct {
 				continue
 			}
-			if problem := h.judgeLossReport(c, report.causesOf(c)); problem != "" {
-				found = append(found, violation([]Claim{c}, "claim %d %s; logged causes: %q", c.ID, problem, report.causesOf(c)))
+			logged := report.lossesOf(c)
+			if problem := h.judgeLossReport(c, logged); problem != "" {
+				found = append(found, violation([]Claim{c}, "claim %d %s; logged: %+v", c.ID, problem, logged))
 			}
 		}
 	}
 	return found
 }
 
-func (r LossReport) causesOf(c Claim) (causes []string) {
+func (r LossReport) lossesOf(c Claim) (losses []LoggedLoss) {
 	for _, loss := range r.Logged {
 		if loss.Key == c.Key && loss.Token == c.Token {
-			causes = append(causes, loss.Cause)
+			losses = append(losses, loss)
 		}
 	}
-	return causes
+	return losses
 }
 
-// judgeLossReport returns what is wrong with the logged causes of a claim, or "".
-func (h History) judgeLossReport(c Claim, logged []string) string {
+// judgeLossReport returns what is wrong with the logged losses of a claim, or "".
+func (h History) judgeLossReport(c Claim, logged []LoggedLoss) string {
 	faults := h.faultsDuring(c, c.lifetime().widen(0, afterLastEvent))
 
 	// A killed process may not have written its log, or its journal after the log.
@@ -78,7 +80,7 @@ func (h History) judgeLossReport(c Claim, logged []string) string {
 		return "was lost, but not logged"
 	case len(logged) != 1:
 		return ""
-	case seenCause != "" && !killed && seenCause != strings.Replace(logged[0], "broken", "taken", 1):
+	case seenCause != "" && !killed && seenCause != strings.Replace(logged[0].Cause, "broken", "taken", 1):
 		return "was reported to its client with the cause " + seenCause
 	case !c.canBeLostBy(logged[0], faults):
 		return "met nothing that explains its cause"
@@ -104,13 +106,13 @@ func (c Claim) endedWell() bool {
 	})
 }
 
-func (c Claim) canBeLostBy(cause string, fs faults) bool {
+func (c Claim) canBeLostBy(loss LoggedLoss, fs faults) bool {
 	// A break alone must never look like a failure, which would raise an alert.
 	failed := slices.ContainsFunc(fs, func(f Fault) bool {
 		return f.Effect != Breaks && (f.Impact > Harmless || f.Effect != NoEffect)
 	})
 
-	switch cause {
+	switch loss.Cause {
 	case "broken":
 		return fs.have(Breaks)
 	case "shutdown":
@@ -120,7 +122,10 @@ func (c Claim) canBeLostBy(cause string, fs faults) bool {
 	case "gone", "taken":
 		return failed
 	case "expired": // also of a lock that its client did not renew or refer to
-		return failed || !c.endedWell()
+		// While a renewal is late, a command can end before exec must stop it, and its release
+		// arrive after that time.
+		renewalWasDue := c.Exec && loss.HeldFor > c.TTL/3
+		return failed || !c.endedWell() || renewalWasDue
 	}
 	return false // no client releases by force
 }

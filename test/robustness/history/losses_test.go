@@ -1,5 +1,7 @@
 package history
 
+import "time"
+
 // logging adds a report with the given causes for the grant with the fencing token 1.
 func (h History) logging(causes ...string) History {
 	var report LossReport
@@ -18,6 +20,13 @@ func lossExamples() map[string][]example {
 	}
 	direct := command(1, 5, 1)
 	direct.Direct = true
+	succeededAfter := func(heldFor time.Duration) History {
+		succeeded := command(1, 5, 1)
+		succeeded.Events[1].Status = 0
+		h := of(succeeded).logging("expired")
+		h.LossReports[0].Logged[0].HeldFor = heldFor
+		return h
+	}
 	killed := lostBy("shutdown").under(Outage, Restarts, 2, 3)
 	killed.Faults[0].Name = "sigkill (sidecar 0)"
 
@@ -35,6 +44,8 @@ func lossExamples() map[string][]example {
 			{"a break logged as a takeover", lostBy("taken").under(Outage, Breaks, 2, 3).logging("taken"), true},
 			{"a takeover logged as a break", lostBy("taken").under(Outage, LosesData, 2, 3).logging("broken"), true},
 			{"a release logged as a loss", of(grant(1, 1, release(2))).logging("expired"), true},
+			{"exec's release logged as a loss", succeededAfter(time.Second), true},
+			{"exec's release during a late renewal", succeededAfter(8 * time.Second), false},
 			{"not counted", History{LossReports: []LossReport{{LastLogged: map[string]int{"gone": 1}}}}, true},
 		},
 	}
