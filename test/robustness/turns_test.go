@@ -18,10 +18,16 @@ func takeTurns() {
 	_ = parallel.Set("1000") // the value is valid
 }
 
-// runInTurn runs a subtest after those that have waited longer. It returns how long the subtest ran.
-func runInTurn(t *testing.T, name string, test func(*testing.T)) time.Duration {
+// awaitTurn returns after the callers that have waited longer.
+func awaitTurn() (end func()) {
 	turns <- struct{}{}
-	defer func() { <-turns }()
+	return func() { <-turns }
+}
+
+// runInTurn waits for a turn and runs a subtest. It returns how long the subtest ran.
+func runInTurn(t *testing.T, name string, test func(*testing.T)) time.Duration {
+	endTurn := awaitTurn()
+	defer endTurn()
 
 	start := time.Now()
 	t.Run(name, test)
