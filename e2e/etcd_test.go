@@ -52,10 +52,11 @@ func TestEtcdLeaderFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	s.redis = strings.Join(members, ",")
+	addresses := strings.Join(members, ",")
+	s.redis = ""
 	h := newHelm(s)
 	h.run(append([]string{"install", "locks", "../charts/locksidecar"},
-		h.values("redis.mode=etcd", "redis.existingSecret=etcd", "redis.usernameKey=username")...)...)
+		h.values("store.type=etcd", "store.etcd.addresses={"+addresses+"}", "store.etcd.existingSecret=etcd", "store.etcd.usernameKey=username")...)...)
 	defer h.run("uninstall", "locks", "--wait")
 
 	s.awaitInjection("30s")
@@ -76,7 +77,7 @@ func TestEtcdLeaderFailure(t *testing.T) {
 		}
 	}
 
-	if err := json.Unmarshal([]byte(etcdctl("endpoint status --user=root:secret --write-out=json --endpoints="+s.redis)), &status); err != nil {
+	if err := json.Unmarshal([]byte(etcdctl("endpoint status --user=root:secret --write-out=json --endpoints="+addresses)), &status); err != nil {
 		t.Fatal(err)
 	}
 

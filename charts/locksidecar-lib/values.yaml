@@ -26,6 +26,28 @@ store:
     listenURLKey: ""
     tlsSecret: ""
     schema: ""
+  etcd:
+    addresses: []
+    existingSecret: ""
+    usernameKey: ""
+    passwordKey: password
+    tls:
+      enabled: false
+      existingSecret: ""
+      caKey: ca.crt
+      certKey: ""
+      keyKey: ""
+  zookeeper:
+    addresses: []
+    existingSecret: ""
+    usernameKey: ""
+    passwordKey: password
+    tls:
+      enabled: false
+      existingSecret: ""
+      caKey: ca.crt
+      certKey: ""
+      keyKey: ""
 
 redis:
   mode: single

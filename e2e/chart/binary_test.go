@@ -83,8 +83,11 @@ func withKubeletEnv(c corev1.Container, dir string) []corev1.EnvVar {
 func TestBinaryAcceptsRenderedSettings(t *testing.T) {
 	dir := secrets(t)
 	for name, v := range ciValues(t) {
-		redis, _ := v["redis"].(map[string]any)
-		addresses, _ := redis["addresses"].([]any)
+		servers := ownStoreValues(v)
+		if servers == nil {
+			servers, _ = v["redis"].(map[string]any)
+		}
+		addresses, _ := servers["addresses"].([]any)
 		for i := range addresses {
 			addresses[i] = fmt.Sprintf("127.0.0.%d:1", i+1)
 		}

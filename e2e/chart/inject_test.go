@@ -21,7 +21,21 @@ func libraryPod(t *testing.T, v values) *corev1.Pod {
 			lib.with("locksidecar."+key, value)
 		}
 	}
+	if ownStoreValues(v) != nil {
+		lib.with("locksidecar.redis.addresses", []any{}) // the test chart's default would conflict
+	}
 	return install(t, "testdata/app", lib)[0].(*corev1.Pod)
+}
+
+// ownStoreValues returns store.etcd or store.zookeeper, or nil.
+func ownStoreValues(v values) map[string]any {
+	store, _ := v["store"].(map[string]any)
+	for _, name := range []string{"etcd", "zookeeper"} {
+		if own, ok := store[name].(map[string]any); ok {
+			return own
+		}
+	}
+	return nil
 }
 
 // withSidecar returns the expected result of injection: pod with the library chart's sidecar.

@@ -74,7 +74,7 @@ func TestInvalidValues(t *testing.T) {
 		"a restart guard in a cluster":       {mode("cluster").with("redis.restartGuard", "30s"), "redis.restartGuard cannot be set"},
 		"a database in etcd":                 {mode("etcd").with("redis.db", 1), "cannot be set with redis.mode=etcd"},
 		"a password without a user in etcd":  {mode("etcd").with("redis.existingSecret", "login"), "redis.usernameKey is required"},
-		"ZooKeeper without servers":          {values{}.with("store.type", "zookeeper"), "redis.addresses is required with store.type=zookeeper"},
+		"ZooKeeper without servers":          {values{}.with("store.type", "zookeeper"), "store.zookeeper.addresses is required"},
 		"a chroot after each server":         {zookeeper("a:2181/apps", "b:2181/apps"), "chroot"},
 		"a mode with ZooKeeper":              {zookeeper("zk").with("redis.mode", "etcd"), "redis.mode cannot be set"},
 		"a mode with a named ZooKeeper":      {minimal().with("stores.a.type", "zookeeper").with("stores.a.mode", "cluster"), "stores.a.mode cannot be set"},

@@ -1,5 +1,6 @@
 {{/*
 Returns .values with a complete .store, in which only the selected store has settings.
+Those of etcd and ZooKeeper are in .redis, and .connectionPath says where the user sets them.
 .namespace is the release's. The defaults are repeated here, because helm upgrade
 --reuse-values ignores keys that are new in values.yaml.
 */}}
@@ -11,7 +12,9 @@ Returns .values with a complete .store, in which only the selected store has set
   (deepCopy (.values.store | default dict)) -}}
 {{- $defaultLeaseNamespace := not $store.kubernetes.leaseNamespace -}}
 {{- $_ := set $store.kubernetes "leaseNamespace" ($store.kubernetes.leaseNamespace | default .namespace) -}}
-{{- $redis := deepCopy .values.redis -}}
+{{- $redis := include "locksidecar._connection" .values | fromYaml -}}
+{{- $usesOwnValues := or (include "locksidecar._ownValues" .values) (and (has $store.type (list "etcd" "zookeeper")) (not $redis.addresses)) -}}
+{{- $connectionPath := ternary (print "store." $store.type) "redis" (not (empty $usesOwnValues)) -}}
 {{- if eq $store.type "etcd" -}}
 {{- $_ = set $redis "mode" "etcd" -}}
 {{- else if eq $store.type "zookeeper" -}}
@@ -21,5 +24,5 @@ Returns .values with a complete .store, in which only the selected store has set
 {{- $redis = dict "mode" "" "addresses" list "existingSecret" "" "sentinel" dict "tls" (dict "enabled" false "existingSecret" "") -}}
 {{- end -}}
 {{- $extraEnv := .values.extraEnv | default dict -}}
-{{- merge (dict "store" $store "redis" $redis "extraEnv" $extraEnv "releaseNamespace" .namespace "defaultLeaseNamespace" $defaultLeaseNamespace) (omit .values "store" "redis" "extraEnv") | toYaml -}}
+{{- merge (dict "store" $store "redis" $redis "connectionPath" $connectionPath "extraEnv" $extraEnv "releaseNamespace" .namespace "defaultLeaseNamespace" $defaultLeaseNamespace) (omit .values "store" "redis" "extraEnv") | toYaml -}}
 {{- end }}
