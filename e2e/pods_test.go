@@ -73,6 +73,12 @@ func (s *scenario) script(text string) corev1.Container {
 	return app
 }
 
+// journalVolume returns the scenario's journal directory.
+func (s *scenario) journalVolume() corev1.Volume {
+	directory := &corev1.HostPathVolumeSource{Path: journalMount + "/" + s.namespace, Type: new(corev1.HostPathDirectory)}
+	return corev1.Volume{Name: "journal", VolumeSource: corev1.VolumeSource{HostPath: directory}}
+}
+
 // podSpec returns a pod with the application and a native sidecar.
 func (s *scenario) podSpec(grace time.Duration, app corev1.Container) corev1.PodSpec {
 	spec := corev1.PodSpec{
@@ -80,8 +86,7 @@ func (s *scenario) podSpec(grace time.Duration, app corev1.Container) corev1.Pod
 		Containers:     []corev1.Container{app},
 		Volumes: []corev1.Volume{
 			{Name: "locksidecar-state", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{Medium: corev1.StorageMediumMemory}}},
-			{Name: "journal", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{
-				Path: journalMount + "/" + s.namespace, Type: new(corev1.HostPathDirectory)}}},
+			s.journalVolume(),
 		},
 		TerminationGracePeriodSeconds: new(int64(grace.Seconds())),
 		EnableServiceLinks:            new(false),

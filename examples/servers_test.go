@@ -43,7 +43,15 @@ public class Server {
 	public void stop(Runnable callback) { stop(); callback.run(); }`
 
 	bean := strings.Replace(r.next("java"), "implements SmartLifecycle {", defaults, 1)
-	source := writeScript(t, "Server.java", fmt.Sprintf(program, bean))
+	sidecar := sidecartest.Start(t)
+	command := springCommand(t, fmt.Sprintf(program, bean))
+	handOver(t, sidecar, 128+int(syscall.SIGTERM), func() *sidecartest.Process { return start(t, sidecar, command...) })
+}
+
+// springCommand compiles the class Server with Spring and the Java client, and returns its command.
+func springCommand(t *testing.T, code string) []string {
+	t.Helper()
+	source := writeScript(t, "Server.java", code)
 	client, err := compileJava()
 	if err != nil {
 		t.Fatal(err)
@@ -53,11 +61,8 @@ public class Server {
 		classPath += ":/usr/share/java/" + name + ".jar"
 	}
 
-	sidecar := sidecartest.Start(t)
-	start(t, sidecar, "javac", "-cp", classPath, source).WantExit(0)
-	handOver(t, sidecar, 128+int(syscall.SIGTERM), func() *sidecartest.Process {
-		return start(t, sidecar, "java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "Server")
-	})
+	start(t, new(sidecartest.Process), "javac", "-cp", classPath, source).WantExit(0)
+	return []string{"java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "Server"}
 }
 
 // handOver passes the lock between replicas by a crash, a loss and a shutdown.

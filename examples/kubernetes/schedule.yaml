@@ -1,0 +1,25 @@
+# A scheduled task in a Deployment: one of the three replicas runs each tick. If the run
+# fails or its pod dies, another replica runs that tick, so the task must be idempotent.
+# In a rolling update, a run in progress gets SIGTERM. It can finish, or exit with an error.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: reports
+spec:
+  replicas: 3
+  selector:
+    matchLabels: {app: reports}
+  template:
+    metadata:
+      labels: {app: reports, locksidecar.io/inject: "true"}
+      annotations:
+        locksidecar.io/bin: "true" # mounts the locksidecar binary
+        locksidecar.io/ttl: 2m # outlasts a pause of the control plane; remove it unless the store is Leases
+    spec:
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+      containers:
+        - name: app
+          image: curlimages/curl:8.17.0 # replace with your image
+          command: [/opt/locksidecar/locksidecar, schedule, report, "*/10 * * * *", --]
+          args: [sh, -c, 'echo "reporting for $LOCK_RUN_ID with fencing token $LOCK_FENCING_TOKEN"']
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
