@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -44,8 +45,8 @@ func (r release) testInstall(t *testing.T) {
 }
 
 func (r release) useBinary(u user, binary string) {
-	if got := u.run(binary, "version"); !strings.HasPrefix(got, "locksidecar "+r.tag()+" ") {
-		u.Errorf("locksidecar version printed %q, want %s", got, r.tag())
+	if got := u.run(binary, "version"); !strings.HasPrefix(got, "locksidecar "+r.tag+" ") {
+		u.Errorf("locksidecar version printed %q, want %s", got, r.tag)
 	}
 	u.takeLock(binary, "exec", "installed", "--", "sh", "-c", "echo held $LOCK_FENCING_TOKEN")
 }
@@ -57,6 +58,7 @@ func (r release) installGo(u user) {
 	r.useBinary(u, filepath.Join(u.dir, "locksidecar"))
 
 	r.addGoClient(u)
+	r.addGoClientFromClone(u)
 	r.upgradeGoClient(u)
 }
 
@@ -65,12 +67,26 @@ func (r release) addGoClient(u user) {
 	const before = "module example.com/app\n\ngo 1.23\n"
 	u.writeFile("go.mod", before)
 	u.run("go", "get", module+"/client@latest")
-	if got, want := u.run("cat", "go.mod"), before+"\nrequire "+module+"/client "+r.tag(); !strings.HasPrefix(got, want) || strings.Count(got, "\n") != 5 {
+	if got, want := u.run("cat", "go.mod"), before+"\nrequire "+module+"/client "+r.tag; !strings.HasPrefix(got, want) || strings.Count(got, "\n") != 5 {
 		u.Errorf("go.mod after go get:\n%s\nwant only one more requirement:\n%s", got, want)
 	}
 
 	u.run("go", "build", "-o", "app", ".")
 	u.takeLock("./app")
+}
+
+// addGoClientFromClone follows docs/deploy/install.md.
+func (r release) addGoClientFromClone(u user) {
+	command := regexp.MustCompile("`(go mod edit [^`]*)`").FindSubmatch(must(os.ReadFile("../docs/deploy/install.md")))
+	if command == nil {
+		u.Fatal("docs/deploy/install.md has no go mod edit command")
+	}
+
+	u.env = append(slices.Clone(u.env), "GONOPROXY=none", "GOPROXY=off")
+	u.writeFile("go.mod", "module example.com/app\n\ngo 1.23\n")
+	u.run("sh", "-c", strings.ReplaceAll(string(command[1]), "CLONE", must(filepath.Abs(".."))))
+	u.run("go", "mod", "tidy")
+	u.takeLock("go", "run", ".")
 }
 
 // upgradeGoClient follows CHANGELOG.md with a program for version 0.4.0, whose client
@@ -83,32 +99,23 @@ func (r release) upgradeGoClient(u user) {
 	u.takeLock("go", "run", ".", "before-upgrade", "1")
 
 	u.run("go", "get", module+"@none", module+"/client@latest")
-	if got, want := u.run("go", "list", "-m", "all"), "example.com/worker\n"+module+"/client "+r.tag()+"\n"; got != want {
+	if got, want := u.run("go", "list", "-m", "all"), "example.com/worker\n"+module+"/client "+r.tag+"\n"; got != want {
 		u.Errorf("modules after the upgrade:\n%s\nwant:\n%s", got, want)
 	}
 	u.takeLock("go", "run", ".", "after-upgrade", "1")
 }
 
-// goEnvironment makes the go command fetch this module from a local git repository that
-// has the release's tags, and other modules from the module cache. It uses a cache of its
-// own, so that the real one never has a release that was not published.
+// goEnvironment makes the go command fetch this module from the rehearsal's remote,
+// and other modules from the module cache. It uses a cache of its own,
+// so that the real one never has a release that was not published.
 func (r release) goEnvironment(t *testing.T) []string {
-	repository := t.TempDir()
-	run(t, "sh", "-ec", `cd ..
-		go mod download
-		git -c safe.directory='*' bundle create --quiet "$1/source.bundle" HEAD
-		cd "$1"
-		export GIT_CONFIG_GLOBAL=/dev/null
-		git init --quiet --bare --initial-branch=main
-		git fetch --quiet source.bundle HEAD:refs/heads/main
-		git tag v0.4.0 "$3"
-		git tag "$2" main
-		git tag "client/$2" main`, "sh", repository, r.tag(), singleModuleCommit)
+	run(t, "go", "-C", "..", "mod", "download")
+	r.git(t, "tag", "v0.4.0", singleModuleCommit) // for upgradeGoClient
 
 	return []string{
 		"GIT_ALLOW_PROTOCOL=file",
 		"GIT_CONFIG_COUNT=1",
-		"GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf",
+		"GIT_CONFIG_KEY_0=url.file://" + r.remote + ".insteadOf",
 		"GIT_CONFIG_VALUE_0=https://" + module,
 		"GONOPROXY=" + module,
 		"GOPROXY=file://" + strings.TrimSpace(run(t, "go", "env", "GOMODCACHE")) + "/cache/download",

@@ -45,7 +45,7 @@ func main() {
 		architecture := binary[strings.LastIndex(binary, "-")+1:]
 		image := must(oci.Locksidecar(architecture, binary, *version, *commit))
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
-			Add:        mutate.ConfigMediaType(mutate.MediaType(image, types.OCIManifestSchema1), types.OCIConfigJSON),
+			Add:        image,
 			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: architecture}},
 		})
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"debug/macho"
 	"errors"
 	"io"
 	"maps"
@@ -30,40 +31,53 @@ func run(t *testing.T, command string, args ...string) string {
 	return string(out)
 }
 
-func TestReleaseArtifacts(t *testing.T) {
+// TestRelease rehearses the job release, and then uses only what it has published.
+func TestRelease(t *testing.T) {
 	if os.Getenv("LOCKSIDECAR_TEST_RELEASE") == "" {
 		t.Skip("compiles Helm and needs a git clone; run make test-release")
 	}
 
-	r := release{dir: t.TempDir(), version: declaredVersion(t)}
-	secondDir := t.TempDir()
-	run(t, "../tools/release", r.dir, r.tag(), "abc")
-	run(t, "../tools/release", secondDir, r.tag(), "abc")
-	run(t, "diff", "-r", r.dir, secondDir) // fails unless the build is reproducible
+	version := declaredVersion(t)
+	r := release{rehearsal: startRehearsal(t, "v"+version), version: version}
+	first := r.build(t)
+	t.Run("mistakes publish nothing", func(t *testing.T) { r.testMistakesPublishNothing(t, first) })
+	t.Run("broken steps", func(t *testing.T) { r.testBrokenSteps(t, first) })
 
+	// A job that is run again starts with a new clone.
+	second := r.build(t)
+	r.mustPublish(t, second)
+	if !r.isPublic() {
+		t.Fatal("the release is not public")
+	}
+	r.wantUnchanged(t, func() { r.mustPublish(t, second) })
+	run(t, "diff", "-r", filepath.Join(first, "dist"), r.file("")) // fails unless the build is reproducible
+
+	r.registry.public.Store(true)
 	t.Run("checksums", r.testChecksums)
 	t.Run("bills of materials", r.testBillsOfMaterials)
+	t.Run("macOS archives", r.testMacOSArchives)
 	t.Run("charts", r.testCharts)
+	t.Run("install the chart", r.testInstallChart)
 	t.Run("image", r.testImage)
+	t.Run("pull the image", r.testPullImage)
+	t.Run("run the image", r.testRunImage)
 	t.Run("install", r.testInstall)
 }
 
-// release is a directory of artifacts.
+// release is what a rehearsal has published.
 type release struct {
-	dir     string
+	rehearsal
 	version string
 }
 
-func (r release) tag() string { return "v" + r.version }
-
 // file returns the path of an artifact, with the version in place of VERSION.
 func (r release) file(name string) string {
-	return filepath.Join(r.dir, strings.ReplaceAll(name, "VERSION", r.version))
+	return filepath.Join(r.releaseDir, "files", strings.ReplaceAll(name, "VERSION", r.version))
 }
 
 func (r release) testChecksums(t *testing.T) {
-	sums := run(t, "sh", "-c", "cd "+r.dir+" && sha256sum --check --strict SHA256SUMS")
-	for _, entry := range must(os.ReadDir(r.dir)) {
+	sums := run(t, "sh", "-c", "cd "+r.file("")+" && sha256sum --check --strict SHA256SUMS")
+	for _, entry := range must(os.ReadDir(r.file(""))) {
 		if name := entry.Name(); name != "SHA256SUMS" && !strings.Contains(sums, name+": ") {
 			t.Errorf("SHA256SUMS has no entry for %s", name)
 		}
@@ -71,15 +85,31 @@ func (r release) testChecksums(t *testing.T) {
 }
 
 func (r release) testBillsOfMaterials(t *testing.T) {
-	for _, architecture := range []string{"amd64", "arm64"} {
-		sbom, err := os.ReadFile(r.file("locksidecar-linux-" + architecture + ".cdx.json"))
+	for _, platform := range []string{"linux-amd64", "linux-arm64", "darwin-amd64", "darwin-arm64"} {
+		sbom, err := os.ReadFile(r.file("locksidecar-" + platform + ".cdx.json"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, module := range []string{"std@", "github.com/redis/go-redis/v9@v9", "github.com/go-chi/chi/v5@v5"} {
 			if !bytes.Contains(sbom, []byte(`"purl": "pkg:golang/`+module)) || !bytes.Contains(sbom, []byte(`"bomFormat": "CycloneDX"`)) {
-				t.Errorf("the bill of materials for %s does not name %s", architecture, module)
+				t.Errorf("the bill of materials for %s does not name %s", platform, module)
 			}
+		}
+	}
+}
+
+func (r release) testMacOSArchives(t *testing.T) {
+	for architecture, want := range map[string]macho.Cpu{"amd64": macho.CpuAmd64, "arm64": macho.CpuArm64} {
+		u := r.user(t, t.TempDir())
+		u.run("tar", "-xzf", r.file("locksidecar-darwin-"+architecture+".tar.gz"))
+		u.run("test", "-x", "locksidecar", "-a", "-s", "LICENSE")
+
+		binary, err := macho.NewFile(bytes.NewReader(must(os.ReadFile(filepath.Join(u.dir, "locksidecar")))))
+		if err != nil {
+			t.Fatalf("the binary for %s: %v", architecture, err)
+		}
+		if binary.Cpu != want {
+			t.Errorf("the binary for %s is for %v, want %v", architecture, binary.Cpu, want)
 		}
 	}
 }
@@ -89,7 +119,7 @@ func (r release) testCharts(t *testing.T) {
 		path := r.file(chart + "-VERSION.tgz")
 		metadata := run(t, "tar", "-xzOf", path, chart+"/Chart.yaml")
 		if files := run(t, "tar", "-tzf", path); !strings.Contains(files, wantFile) ||
-			!strings.Contains(metadata, "\nversion: "+r.version+"\n") || !strings.Contains(metadata, "appVersion: "+r.tag()+"\n") { // appVersion is the image tag
+			!strings.Contains(metadata, "\nversion: "+r.version+"\n") || !strings.Contains(metadata, "appVersion: "+r.tag+"\n") { // appVersion is the image tag
 			t.Errorf("%s: got files\n%s\nand Chart.yaml\n%s\nwant %s and version %s", chart, files, metadata, wantFile, r.version)
 		}
 	}
@@ -104,8 +134,8 @@ func (r release) testImage(t *testing.T) {
 	}
 
 	manifests := must(top.IndexManifest()).Manifests
-	if len(manifests) != 1 || manifests[0].Annotations["org.opencontainers.image.ref.name"] != r.tag() {
-		t.Fatalf("the layout has %+v, want one index that is named %s", manifests, r.tag())
+	if len(manifests) != 1 || manifests[0].Annotations["org.opencontainers.image.ref.name"] != r.tag {
+		t.Fatalf("the layout has %+v, want one index that is named %s", manifests, r.tag)
 	}
 
 	index := must(top.ImageIndex(manifests[0].Digest))
