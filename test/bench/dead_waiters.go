@@ -47,10 +47,10 @@ func deadWaiters(r *runner) (results []result) {
 		grant := <-q.granted
 		check(grant.err)
 		results = append(results, result{
-			name:   fmt.Sprintf("%s, handover after %d waiting sidecars were killed", allStores[i].name, deadWaiterCount),
-			unit:   "s",
-			value:  grant.at.Sub(released[i]).Seconds(),
-			target: maxDeadWaiterSeconds,
+			name:    fmt.Sprintf("%s, handover after %d waiting sidecars were killed", allStores[i].name, deadWaiterCount),
+			unit:    "s",
+			value:   grant.at.Sub(released[i]).Seconds(),
+			highest: maxDeadWaiterSeconds,
 		})
 	}
 	return results

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -72,57 +70,7 @@ func (s *distantStore) cycleFreeLocks(ctx context.Context, c *conn) {
 func (r *runner) delayed(addrs string) string {
 	var proxies []string
 	for addr := range strings.SplitSeq(addrs, ",") {
-		listener := must(net.Listen("tcp", "127.0.0.1:0"))
-		context.AfterFunc(r.ctx, func() { _ = listener.Close() })
-		go serveDelayed(listener, addr)
-		proxies = append(proxies, listener.Addr().String())
+		proxies = append(proxies, r.startDelayProxy(addr, distantRoundTrip).addr)
 	}
 	return strings.Join(proxies, ",")
-}
-
-func serveDelayed(listener net.Listener, addr string) {
-	for {
-		client, err := listener.Accept()
-		if err != nil {
-			return
-		}
-
-		go func() {
-			time.Sleep(distantRoundTrip) // the TCP handshake
-			server, err := net.Dial("tcp", addr)
-			if err != nil {
-				_ = client.Close()
-				return
-			}
-			go copyDelayed(server, client)
-			copyDelayed(client, server)
-		}()
-	}
-}
-
-// copyDelayed forwards data after half a round trip, without limiting the bandwidth.
-func copyDelayed(to, from net.Conn) {
-	type packet struct {
-		data []byte
-		due  time.Time
-	}
-	packets := make(chan packet, 4096)
-	defer close(packets)
-
-	go func() {
-		for p := range packets {
-			time.Sleep(time.Until(p.due))
-			_, _ = to.Write(p.data) // the opposite direction notices a failure
-		}
-		_ = to.Close()
-	}()
-
-	buffer := make([]byte, 32<<10)
-	for {
-		n, err := from.Read(buffer)
-		if err != nil {
-			return
-		}
-		packets <- packet{bytes.Clone(buffer[:n]), time.Now().Add(distantRoundTrip / 2)}
-	}
 }

@@ -129,7 +129,7 @@ func growthResults(store string, small, large *trial) []result {
 			value:    largeValue / smallValue,
 			detail:   fmt.Sprintf(format, largeValue),
 			baseline: fmt.Sprintf("%d %s: "+format, small.clients, small.name, smallValue),
-			target:   large.target,
+			highest:  large.target,
 		}
 	}
 

@@ -19,6 +19,9 @@ type benchmark struct {
 	measure  func(*runner) []result
 	redlocks int // how often it calls startRedlock
 
+	// onRequest benchmarks run only if -rows names them, so the manual does not have their rows.
+	onRequest bool
+
 	// Consecutive benchmarks with the same group run at the same time. They mostly wait, and
 	// measure no latency.
 	group string
@@ -29,6 +32,9 @@ var benchmarks = slices.Concat(
 		{name: "clients/python", measure: pythonClient},
 		{name: "clients/go", measure: goClient},
 		{name: "clients/advisory", measure: goClientOnPostgres},
+		{name: "network/python", measure: pythonOverNetwork},
+		{name: "network/go", measure: goOverNetwork},
+		{name: "network/postgres", measure: postgresOverNetwork},
 		{name: "latency", measure: latency},
 		{name: "throughput", measure: throughput},
 		{name: "contention", measure: contention},
@@ -42,12 +48,13 @@ var benchmarks = slices.Concat(
 		{name: "postgres-commit", measure: postgresCommit},
 		{name: "kubernetes", measure: kubernetes},
 		{name: "zookeeper", measure: zooKeeper},
+		{name: "schedule/ticks", measure: scheduleTicks},
 
-		{name: "previous/redis", measure: previousOnRedis},
-		{name: "previous/redlock", measure: previousOnRedlock, redlocks: 1},
-		{name: "previous/etcd", measure: previousOnEtcd},
-		{name: "previous/postgres", measure: previousOnPostgres},
-		{name: "previous/kubernetes", measure: previousOnKubernetes},
+		{name: "previous/redis", measure: previousOnRedis, onRequest: true},
+		{name: "previous/redlock", measure: previousOnRedlock, redlocks: 1, onRequest: true},
+		{name: "previous/etcd", measure: previousOnEtcd, onRequest: true},
+		{name: "previous/postgres", measure: previousOnPostgres, onRequest: true},
+		{name: "previous/kubernetes", measure: previousOnKubernetes, onRequest: true},
 
 		{name: "dead-waiters", measure: deadWaiters, redlocks: 1},
 		{name: "growth", measure: growth, redlocks: 4},
@@ -57,6 +64,7 @@ var benchmarks = slices.Concat(
 		{name: "kubernetes-growth", measure: kubernetesGrowth, group: "slow"},
 		{name: "waiting", measure: waiting, group: "slow"},
 		{name: "memory", measure: memory, group: "slow"},
+		{name: "schedule/memory", measure: scheduleMemory, group: "slow"},
 		{name: "distant", measure: distant, group: "slow"},
 		{name: "etcd-held", measure: etcdHeld, group: "slow"},
 		{name: "handover-traffic/postgres", measure: postgresHandoverTraffic, group: "slow"},
@@ -84,7 +92,7 @@ func onEach(kinds []storeKind, name string, measure func(*runner, storeKind) []r
 
 func main() {
 	r := &runner{}
-	rows := flag.String("rows", "", "comma-separated `names` to measure (default all): "+benchmarkNames(benchmarks)+
+	rows := flag.String("rows", "", "comma-separated `names` to measure (default all but previous): "+benchmarkNames(benchmarks)+
 		"; the part before a slash selects all names that begin with it")
 	flag.BoolVar(&r.short, "short", false, "run each benchmark briefly, as a smoke test")
 	flag.StringVar(&r.binary, "binary", "", "`path` of the locksidecar binary to measure (default: build the working tree)")
@@ -107,10 +115,10 @@ func main() {
 	}
 }
 
-// selectBenchmarks returns the named benchmarks, or all of them if names is empty.
+// selectBenchmarks returns the named benchmarks, or the default ones if names is empty.
 func selectBenchmarks(benchmarks []benchmark, names []string) (selected []benchmark, err error) {
 	if len(names) == 0 {
-		return benchmarks, nil
+		return slices.DeleteFunc(slices.Clone(benchmarks), func(b benchmark) bool { return b.onRequest }), nil
 	}
 
 	for _, name := range names {

@@ -37,7 +37,10 @@ func startPostgresBackend(r *runner) backend {
 	}
 }
 
-const lockTable = "INSERT and DELETE behind HTTP"
+const (
+	lockTable    = "INSERT and DELETE behind HTTP"
+	advisoryLock = "pg_advisory_lock"
+)
 
 func postgres(r *runner) []result {
 	server := r.startPostgres()
@@ -64,9 +67,11 @@ func postgres(r *runner) []result {
 	}
 }
 
-// postgresCommit adds 1 ms to each commit, as a network disk or a synchronous standby would.
+// slowCommits add 1 ms to each commit, as a network disk or a synchronous standby would.
+var slowCommits = []string{"commit_delay=1000", "commit_siblings=0"}
+
 func postgresCommit(r *runner) []result {
-	server := r.startPostgres("commit_delay=1000", "commit_siblings=0")
+	server := r.startPostgres(slowCommits...)
 	sidecars := r.startSidecars(1, "", postgresSetting(server.Addr()))
 	handler := r.startBareHandlers(1, "lock-table", server.URL())[0]
 

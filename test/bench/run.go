@@ -16,7 +16,7 @@ import (
 const benchmarkTimeout = 4 * time.Minute
 
 // printTable prepares the run, and prints the benchmarks' rows. Durations, errors and the
-// comparisons with the targets go to log, because the table is a page for users.
+// targets that were met go to log, because the table is a page for users.
 func (r *runner) printTable(ctx context.Context, selected []benchmark, table, log io.Writer) (err error) {
 	r.dir, err = os.MkdirTemp("", "locksidecar-bench-")
 	if err != nil {
@@ -46,7 +46,8 @@ func (r *runner) printTable(ctx context.Context, selected []benchmark, table, lo
 
 // printRows prints each benchmark's rows as soon as its group has ended. It continues after a failure.
 func (r *runner) printRows(selected []benchmark, table, log io.Writer) error {
-	var verdicts, failed []string
+	var verdicts []verdict
+	var failed []string
 	for _, group := range groupsOf(selected) {
 		outcomes := make([]outcome, len(group))
 		var running sync.WaitGroup
@@ -60,21 +61,19 @@ func (r *runner) printRows(selected []benchmark, table, log io.Writer) error {
 			fmt.Fprintf(log, "%s: %v\n", name, o.duration.Round(time.Second))
 			if o.err != nil {
 				fmt.Fprintf(log, "%s failed: %v\n", name, o.err)
-				verdicts = append(verdicts, "FAILED  "+name)
+				verdicts = append(verdicts, verdict{"FAILED", name})
 				failed = append(failed, name)
 			}
 			for _, row := range o.rows {
 				fmt.Fprint(table, row)
-				if row.target > 0 && !r.short {
+				if row.hasTarget() && !r.short {
 					verdicts = append(verdicts, row.verdict())
 				}
 			}
 		}
 	}
 
-	if len(verdicts) > 0 {
-		fmt.Fprintf(log, "\nTargets:\n%s\n\n", strings.Join(verdicts, "\n"))
-	}
+	printVerdicts(verdicts, table, log)
 	if len(failed) > 0 {
 		return fmt.Errorf("rows are missing; measure them with make bench ROWS=%s", strings.Join(failed, ","))
 	}

@@ -22,7 +22,7 @@ type result struct {
 	unit             string
 	value            float64
 	detail, baseline string  // absolute values, shown next to the result
-	target           float64 // the highest acceptable value, or 0; the table does not show it
+	highest, lowest  float64 // the acceptable values; 0 means no target
 }
 
 func (f result) String() string {

@@ -2,46 +2,100 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"strings"
 )
 
-// The highest acceptable results. README.md lists them.
+// README.md lists the targets.
 const (
 	maxBoundCPU        = 1.3  // × the sidecar's CPU time for a plain cycle
 	maxClientLatency   = 1.3  // × plain HTTP from the same language
-	maxContendedWait   = 0.15 // × the p99 of a Redis library
+	maxNetworkLatency  = 1.8  // × a Redis library, with networkDelay
 	maxPostgresCPU     = 1.0  // × that of postgresReference
 	maxPostgresLatency = 1.35 // × a lock table, with 1 ms per commit
 	maxHandoverTraffic = 4    // × that with a tenth of the waiting sidecars
-	maxGrowth          = 12   // × the cost of a tenth of the waiters
+	maxGrowth          = 12   // × the cost of a tenth of the waiters or replicas
 	maxRegression      = 1.1  // × the previous release
 	maxCuratorCycle    = 1.5  // × InterProcessMutex
 	maxCuratorHandover = 3    // × InterProcessMutex
 
 	maxDeadWaiterSeconds = 8
+	maxTickDelayMS       = 50 // p99 on Redis
+	maxSchedulesMiB      = 10 // for 1,000 idle schedules
 	maxIdleMiB           = 6
+	maxDelayErrorMS      = 0.05 // of networkDelay
 )
 
-// atMost gives a result its target.
+// contentionTargets are multiples of a library's throughput and p99 wait.
+type contentionTargets struct{ minThroughput, maxWait float64 }
+
+var (
+	loopbackContention = contentionTargets{minThroughput: 1.2, maxWait: 0.1}
+	networkContention  = contentionTargets{minThroughput: 1.35, maxWait: 0.1}
+)
+
 func (f result) atMost(target float64) result {
-	f.target = target
+	f.highest = target
 	return f
 }
 
+func (f result) atLeast(target float64) result {
+	f.lowest = target
+	return f
+}
+
+func (f result) hasTarget() bool { return f.highest > 0 || f.lowest > 0 }
+
+// verdict is the comparison of a result with its target, or the failure of a benchmark.
+type verdict struct{ outcome, subject string }
+
+const met = "met"
+
+func (v verdict) String() string { return fmt.Sprintf("%-7s %s", v.outcome, v.subject) }
+
 // verdict compares a result with its target. A result that is not positive is within the
 // noise of its measurement.
-func (f result) verdict() string {
-	outcome := "met"
+func (f result) verdict() verdict {
+	outcome := met
 	switch {
 	case !(f.value > 0):
 		outcome = "UNCLEAR"
-	case f.value > f.target:
+	case f.value < f.lowest, f.highest > 0 && f.value > f.highest:
 		outcome = "MISSED"
+	}
+
+	var bounds []string
+	if f.lowest > 0 {
+		bounds = append(bounds, fmt.Sprintf("at least %g", f.lowest))
+	}
+	if f.highest > 0 {
+		bounds = append(bounds, fmt.Sprintf("at most %g", f.highest))
 	}
 
 	unit := f.unit
 	if peer, _, ok := strings.Cut(f.baseline, ": "); ok && unit == "×" {
 		unit += " " + peer
 	}
-	return fmt.Sprintf("%-7s %s: %.3g %s, target at most %g", outcome, f.name, f.value, unit, f.target)
+	return verdict{outcome, fmt.Sprintf("%s: %.4g %s, target %s", f.name, f.value, unit, strings.Join(bounds, " and "))}
+}
+
+// printVerdicts logs all verdicts, and lists those other than met below the table.
+func printVerdicts(verdicts []verdict, page, log io.Writer) {
+	if len(verdicts) == 0 {
+		return
+	}
+
+	var misses []string
+	fmt.Fprint(log, "\nTargets:\n")
+	for _, v := range verdicts {
+		fmt.Fprintln(log, v)
+		if v.outcome != met {
+			misses = append(misses, fmt.Sprintf("- %s (%s)\n", v.subject, strings.ToLower(v.outcome)))
+		}
+	}
+
+	if len(misses) == 0 {
+		misses = []string{"None.\n"}
+	}
+	fmt.Fprint(page, "\n## Missed targets\n\n", strings.Join(misses, ""))
 }
