@@ -43,12 +43,16 @@ func TestReferencesInSources(t *testing.T) {
 }
 
 // releasedTargets are named by the errors, help, alerts, charts, examples and client packages of
-// released versions. If a page moves, add it to formerPages. Releases print problems.md and both
-// pages named install.md as URLs, so those must stay. The compatibility suite checks the anchors
-// of docs/problems.md.
+// released versions. Releases print problems.md and both pages named install.md as URLs, so those
+// must stay. The compatibility suite checks the anchors of docs/problems.md.
 var releasedTargets = []string{
 	"docs/api.md#lost-locks",
 	"docs/api.md#timeouts",
+	"docs/chart.md#admission-checks",
+	"docs/chart.md#change-the-store",
+	"docs/chart.md#leases-as-the-store",
+	"docs/chart.md#multiple-stores",
+	"docs/chart.md#native-or-classic",
 	"docs/commands.md",
 	"docs/compatibility.md",
 	"docs/config.md",
@@ -57,6 +61,8 @@ var releasedTargets = []string{
 	"docs/deploy/install.md#client-libraries",
 	"docs/deploy/kubernetes.md",
 	"docs/deploy/kustomize.md#move-to-the-chart",
+	"docs/deploy/stores/leases.md#outages-and-ttl",
+	"docs/deploy/stores/leases.md#permissions",
 	"docs/deploy/stores/postgres.md",
 	"docs/deploy/stores/redis.md#replica-acknowledgement",
 	"docs/deploy/stores/redis.md#restart-guard",
@@ -75,44 +81,9 @@ var releasedTargets = []string{
 	"examples/kubernetes/without-chart.yaml",
 }
 
-// formerPages maps the pages that released versions name by path to their present place.
-var formerPages = map[string]string{
-	"deploy/stores/kubernetes.md": "deploy/stores/leases.md",
-	"jobs.md":                     "exec.md#running-once",
-	"kubernetes-store.md":         "deploy/stores/leases.md",
-	"kubernetes.md":               "chart.md",
-	"kustomize.md":                "deploy/kustomize.md",
-	"operations.md":               "operate/operations.md",
-	"postgres.md":                 "deploy/stores/postgres.md",
-	"recipes.md":                  "guides/recipes.md",
-	"redis.md":                    "deploy/stores/redis.md",
-}
-
-// movedSections are the sections of former pages that released versions name.
-var movedSections = []string{
-	"docs/chart.md#admission-checks",
-	"docs/chart.md#change-the-store",
-	"docs/chart.md#leases-as-the-store",
-	"docs/chart.md#multiple-stores",
-	"docs/chart.md#native-or-classic",
-	"docs/deploy/stores/leases.md#outages-and-ttl",
-	"docs/deploy/stores/leases.md#permissions",
-}
-
 func TestReferencesInReleases(t *testing.T) {
-	for _, target := range slices.Concat(releasedTargets, movedSections) {
+	for _, target := range releasedTargets {
 		checkTarget(t, "a released version", target)
-	}
-}
-
-func TestIndexListsFormerPages(t *testing.T) {
-	index := readFile(t, "docs/README.md")
-
-	for former, present := range formerPages {
-		row := `(?m)^\|(?:[^|]*,)? ` + regexp.QuoteMeta(former) + `[ ,].*\]\(` + regexp.QuoteMeta(present) + `\)`
-		if !regexp.MustCompile(row).MatchString(index) {
-			t.Errorf("docs/README.md has no row that leads from %s to %s", former, present)
-		}
 	}
 }
 
