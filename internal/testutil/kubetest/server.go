@@ -51,6 +51,7 @@ func Binary() string {
 }
 
 // Start starts a server and waits until it is ready. It is killed when the test ends.
+// Its etcd does not wait for the disk, whose delays would look like an outage.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	return StartWithFlags(t)
@@ -59,9 +60,20 @@ func Start(t testing.TB) *Server {
 // StartWithFlags is like [Start], with further flags for kube-apiserver.
 func StartWithFlags(t testing.TB, flags ...string) *Server {
 	t.Helper()
+	return startOn(t, etcdtest.Start(t, 1, "--unsafe-no-fsync")[0], flags)
+}
+
+// StartWithFsync is like [Start], but etcd waits for the disk. It is for measurements.
+func StartWithFsync(t testing.TB) *Server {
+	t.Helper()
+	return startOn(t, etcdtest.Start(t, 1)[0], nil)
+}
+
+func startOn(t testing.TB, etcd *etcdtest.Member, flags []string) *Server {
+	t.Helper()
 
 	s := &Server{
-		Etcd:       etcdtest.Start(t, 1)[0],
+		Etcd:       etcd,
 		t:          t,
 		extraFlags: flags,
 		dir:        t.TempDir(),
