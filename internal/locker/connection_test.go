@@ -6,6 +6,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
 )
 
 func TestUndeliveredGrantIsReleasedUnlessAClientKnowsOfIt(t *testing.T) {
@@ -74,19 +75,38 @@ func TestMinHoldOfABoundLockRequiresDelivery(t *testing.T) {
 }
 
 func TestLockOfAStalledClientIsLeftToExpire(t *testing.T) {
+	const stallsAfter = 15 * time.Second
+	const sinceRenewal = 5 * time.Second
+
+	// A new connection triggers a renewal, which would race with the close. The fault decides
+	// what has become of that renewal.
+	reconnectAndClose := func(renewal storetest.Fault) func(*sidecar) {
+		return func(s *sidecar) {
+			s.link.Inject(renewal, "renew")
+			grant := s.acquire("k", owner("w1"), bound)
+			s.Delivered(grant.ID)
+			s.env.advance(0)
+			s.Disconnected(grant.ID, locker.Closed)
+			s.link.Heal()
+		}
+	}
+
 	tests := map[string]struct {
-		wantHeld bool
-		action   func(*sidecar)
+		wantHeld      bool
+		wantExtension time.Duration
+		action        func(*sidecar)
 	}{
-		"no other connection":   {false, func(*sidecar) {}},
-		"new connection closes": {false, func(s *sidecar) { s.acquireAndClose("k", owner("w1"), bound) }},
-		"new connection stays":  {true, func(s *sidecar) { s.acquire("k", owner("w1"), bound) }},
+		"no other connection":                     {false, 0, func(*sidecar) {}},
+		"new connection closes without a renewal": {false, 0, reconnectAndClose(storeDown)},
+		"new connection closes during a renewal":  {false, sinceRenewal, reconnectAndClose(slowResponse)},
+		"new connection closes after a renewal":   {false, sinceRenewal, reconnectAndClose(nil)},
+		"new connection stays":                    {true, sinceRenewal, func(s *sidecar) { s.acquire("k", owner("w1"), bound) }},
 	}
 	for name, tt := range tests {
 		simulateCase(t, name, func(e *env, s, other *sidecar) {
 			grant := s.acquire("k", owner("w1"), bound)
-			e.advance(15 * time.Second)
-			promised := s.wantHeld(grant).ValidUntil
+			e.advance(stallsAfter)
+			promised := s.wantHeld(grant).ValidUntil.Add(tt.wantExtension)
 			s.Disconnected(grant.ID, locker.ClientStalled)
 			tt.action(s)
 
