@@ -9,10 +9,11 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// Up to 0.6.0, a grant does not say how long it has waited, and clients do not expect that.
+// It tests the latest release, and 0.6.0. Up to that version, a grant does not say how long it has
+// waited, and clients do not expect that.
 func TestClientsWaitOnASidecarOfAnotherVersion(t *testing.T) {
 	earlier := releasesWithout(waitInGrants)
-	forEachRelease(t, earlier[len(earlier)-1:], func(t *testing.T, old *version) {
+	forEachRelease(t, []*version{earlier[len(earlier)-1], releases[len(releases)-1]}, func(t *testing.T, old *version) {
 		for _, language := range clientLanguages {
 			for client, server := range map[*version]*version{old: current, current: old} {
 				t.Run(language.name+" client of "+client.name, func(t *testing.T) {

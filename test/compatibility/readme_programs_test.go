@@ -18,6 +18,8 @@ const order, orderID, address = 42, "42", "10.0.0.7:8080"
 
 func save(context.Context, int, int64) error { println("saved"); return nil }
 
+func report(context.Context, *client.Lock, time.Time) error { return nil }
+
 func check(results ...any) {
 	for _, result := range results {
 		if err, failed := result.(error); failed { panic(err) }
@@ -47,6 +49,8 @@ func prepareGo(t *testing.T, source string, code readmeCode) []string {
 	declaration := regexp.MustCompile(`^(for )?(\w+, err) := `)
 	program := code.fill(goProgram, "{ key := %q; _ = key\n%s\n}\n", func(call string) string {
 		switch match := declaration.FindStringSubmatch(call); {
+		case schedulePattern.MatchString(call):
+			return "go func() { check(" + call + ") }()"
 		case match == nil:
 			return "check(" + call + ")"
 		case match[1] == "":
@@ -61,9 +65,9 @@ func prepareGo(t *testing.T, source string, code readmeCode) []string {
 	return []string{binary}
 }
 
-const pythonProgram = `import signal, sys
+const pythonProgram = `import signal, sys, threading
 signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-order, id, work = 42, "42", lambda *_: None
+order, id, cron, work = 42, "42", "0 3 * * *", lambda *_: None
 save = lambda order, fence: print("saved")
 start_due_jobs = lambda fence: print("leading")
 FIRST
@@ -81,6 +85,8 @@ func preparePython(t *testing.T, source string, code readmeCode) []string {
 			return call + "\ndef decorated(): pass\ndecorated()"
 		case strings.HasPrefix(call, "lock("):
 			return "with locks." + call + ": pass"
+		case schedulePattern.MatchString(call):
+			return "threading.Thread(target=lambda key=key: locks." + call + ", daemon=True).start()"
 		case strings.HasPrefix(call, "watch("):
 			return "next(locks." + call + ")"
 		default:
@@ -97,15 +103,18 @@ const save = async () => console.log('saved');
 const startDueJobs = () => console.log('leading');
 let work = () => {};
 FIRST
+
+// A leader and a schedule end when the option signal is aborted.
+const shutdown = new AbortController();
+process.once('SIGTERM', () => shutdown.abort());
+const schedule = locks.schedule?.bind(locks);
+locks.schedule = (key, cron, ...rest) => schedule(key, cron, { ...rest.at(-2), signal: shutdown.signal }, rest.at(-1));
 ROWS
 work = ({ signal }) => new Promise((resolve) => {
   signal.addEventListener('abort', resolve);
   console.log('leading');
 });
 
-// A leader steps down when the option signal is aborted.
-const shutdown = new AbortController();
-process.once('SIGTERM', () => shutdown.abort());
 const lead = locks.lead.bind(locks);
 locks.lead = (key, ...rest) => lead(key, { ...rest.at(-2), signal: shutdown.signal }, rest.at(-1));
 process.once('beforeExit', () => console.log('stopped'));
@@ -120,7 +129,7 @@ func prepareNode(t *testing.T, source string, code readmeCode) []string {
 		if acquisition, ok := strings.CutPrefix(call, "await using "); ok { // the syntax needs Node.js 24
 			return "const " + acquisition + "; await lock[Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose')]();"
 		}
-		if strings.HasPrefix(call, "locks.") {
+		if strings.HasPrefix(call, "locks.") && !schedulePattern.MatchString(call) {
 			return "await " + call + ";"
 		}
 		return call + ";"
@@ -145,6 +154,7 @@ public class Program {
 
 	static void save(String order, long fencingToken) { System.out.println("saved"); }
 	static void send(String invoice) {}
+	static void send(java.time.Instant tick) {}
 	static void route(List<Holder> holders) { throw new CancellationException(); }
 
 	// It reacts to lost() as client-go's programs do to a lost lease.

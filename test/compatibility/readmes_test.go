@@ -49,6 +49,11 @@ func TestReleasedReadmes(t *testing.T) {
 				if got, want := leaders(t, s), 1; got != want {
 					t.Errorf("leaders = %d, want %d", got, want)
 				}
+				if old.has(schedules) {
+					verify.Eventually(t, "the sidecar knows of the schedule", func() bool {
+						return strings.Contains(s.CallAdmin("/metrics").Body, "locksidecar_schedule_pending_tick_timestamp_seconds{")
+					})
+				}
 
 				program.Signal(syscall.SIGTERM)
 				program.WantExit(language.exitCode, "saved", "stopped")
@@ -59,7 +64,7 @@ func TestReleasedReadmes(t *testing.T) {
 }
 
 // leaderKeys are the keys that the READMEs use for a leader.
-var leaderKeys = []string{"leader", "scheduler"}
+var leaderKeys = []string{"leader", "scheduler", "dispatcher"}
 
 // leaders counts the leaderKeys that are held.
 func leaders(t *testing.T, s *sidecar) (count int) {
@@ -83,6 +88,8 @@ var (
 	callPattern  = regexp.MustCompile("`([^`]*)`")
 	tablePattern = regexp.MustCompile(`(?s)\n\| (?:To \| Call|Call \| Purpose) \|\n(.*?)\n\n`)
 	leadPattern  = regexp.MustCompile(`^locks\.[Ll]ead\(`)
+
+	schedulePattern = regexp.MustCompile(`^(locks\.)?[Ss]chedule\(`) // the call does not return
 )
 
 func codeBlocks(text string) (blocks []string) {

@@ -125,7 +125,7 @@ func responseFacts(resp response) []string {
 
 // Only the type of these fields is compared.
 var (
-	varyingField = anchored(`fencing_token|.*_at|at|since|version|commit|go|renewals|queue_length|(age|valid|held|oldest|expires|free|for).*_ms`)
+	varyingField = anchored(`fencing_token|.*_at|at|since|version|commit|go|renewals|queue_length|(age|valid|held|oldest|expires|free|for|waited).*_ms`)
 	proseField   = anchored(`title|detail|warnings`)
 )
 

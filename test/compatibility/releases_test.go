@@ -7,6 +7,7 @@
 package compatibility
 
 import (
+	"flag"
 	"math"
 	"slices"
 	"testing"
@@ -14,6 +15,8 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/stores"
 )
+
+var onlyLatest = flag.Bool("latest", false, "test only against the latest release")
 
 var releases = func() (all []*version) {
 	for i, release := range sidecartest.Releases {
@@ -53,9 +56,12 @@ const (
 	unlistedWaiters feature = 5
 
 	waitInGrants feature = 7 // waited_ms
+	schedules    feature = 7
 )
 
 func (v *version) has(f feature) bool { return v.number >= int(f) }
+
+func (v *version) isLatest() bool { return v.release == sidecartest.LatestRelease() }
 
 func releasesWith(f feature) []*version {
 	return slices.DeleteFunc(slices.Clone(releases), func(v *version) bool { return !v.has(f) })
@@ -75,6 +81,9 @@ func forEachRelease(t *testing.T, releases []*version, test func(t *testing.T, o
 	// release that -run excludes is not built.
 	for _, old := range releases {
 		t.Run(old.name, func(t *testing.T) {
+			if *onlyLatest && !old.isLatest() {
+				t.Skip("-latest excludes it")
+			}
 			current.build(t)
 			old.build(t)
 			t.Parallel()
@@ -85,7 +94,7 @@ func forEachRelease(t *testing.T, releases []*version, test func(t *testing.T, o
 }
 
 // forEachStore runs test in a parallel subtest for each of the releases, on each of
-// the stores that the release supports.
+// the stores that the release supports, except for [redundantStores].
 func forEachStore(t *testing.T, releases []*version, skips stores.Skips, test func(t *testing.T, old *version, store *stores.Store)) {
 	forEachKind(t, releases, skips, func(t *testing.T, old *version, kind *stores.Kind) {
 		test(t, old, kind.Start(t))
@@ -94,10 +103,21 @@ func forEachStore(t *testing.T, releases []*version, skips stores.Skips, test fu
 
 func forEachKind(t *testing.T, releases []*version, skips stores.Skips, test func(t *testing.T, old *version, kind *stores.Kind)) {
 	forEachRelease(t, releases, func(t *testing.T, old *version) {
-		later := stores.SkipIf("a later release added it", func(k *stores.Kind) bool { return !k.SupportedBy(old.release) })
-		stores.Run(t, skips.And(later), func(t *testing.T, kind *stores.Kind) {
+		skips := skips.And(laterStores(old))
+		stores.Run(t, redundantStores(old, skips).And(skips), func(t *testing.T, kind *stores.Kind) {
 			t.Parallel()
 			test(t, old, kind)
+		})
+	})
+}
+
+// compareOnEachStore is like forEachStore, for the comparison of an interface. That is cheap, and
+// any release can have changed it, so no store is redundant.
+func compareOnEachStore(t *testing.T, releases []*version, skips stores.Skips, test func(t *testing.T, old *version, store *stores.Store)) {
+	forEachRelease(t, releases, func(t *testing.T, old *version) {
+		stores.Run(t, skips.And(laterStores(old)), func(t *testing.T, kind *stores.Kind) {
+			t.Parallel()
+			test(t, old, kind.Start(t))
 		})
 	})
 }
