@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
@@ -46,7 +45,7 @@ func TestOnlyALastingFailureOfTheStoreIsReported(t *testing.T) {
 		"down, up and down": {[]string{"first", "first", "ok", "second"}, "first"},
 	}
 	for name, test := range tests {
-		synctest.Test(t, func(t *testing.T) {
+		verify.InVirtualTime(t, func(t *testing.T) {
 			printed := ""
 			report := storeReporting(test.states...).NewWaitReport(func(failure error) { printed += failure.Error() })
 			stop := report.WatchStore(t.Context())
@@ -58,7 +57,7 @@ func TestOnlyALastingFailureOfTheStoreIsReported(t *testing.T) {
 }
 
 func TestOnlyALastingFailureOfRequestsIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		printed := ""
 		report := storeReporting().NewWaitReport(func(failure error) { printed += failure.Error() })
 		brief, lasting := errors.New("brief"), errors.New("lasting")
@@ -71,7 +70,7 @@ func TestOnlyALastingFailureOfRequestsIsReported(t *testing.T) {
 }
 
 func TestReportCanIgnoreAFailureForAMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		printed := make(chan time.Time, 1)
 		report := storeReporting("timeout").NewWaitReportAfter(time.Minute, func(error) { printed <- time.Now() })
 		start := time.Now()

@@ -5,8 +5,9 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // noTimeouts ensures that only the limit makes the server close a connection.
@@ -97,7 +98,7 @@ func TestStalledClientsDoNotBlockTheReserve(t *testing.T) {
 }
 
 func TestFullReserveShortensItsTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		l := newLimiter(0, func() bool { return false })
 		wantTimeout := func(want time.Duration) *Conn {
 			t.Helper()

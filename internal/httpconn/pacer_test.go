@@ -2,12 +2,13 @@ package httpconn
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestPacerPausesOnlyAfterOverload(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		for enabled, want := range map[bool]time.Duration{false: 0, true: pacedConnections * paceInterval} {
 			p := pacer{enabled: enabled}
 			start := time.Now()

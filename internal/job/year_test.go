@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -277,7 +276,7 @@ func TestYearOfEachPublishedCommandLine(t *testing.T) {
 					for _, u := range setupsOfLine(line, tab, zone) {
 						t.Run(version+"/"+name, func(t *testing.T) {
 							t.Log(u.line)
-							synctest.Test(t, func(t *testing.T) { lost += u.simulateYear(t) })
+							verify.InVirtualTime(t, func(t *testing.T) { lost += u.simulateYear(t) })
 						})
 					}
 				}

@@ -14,6 +14,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/memory"
 	"github.com/locksidecar/locksidecar/internal/testutil/lockertest"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 const storeTimeout = lockertest.StoreTimeout
@@ -48,7 +49,7 @@ type env struct {
 func simulate(t *testing.T, test func(e *env, s, other *sidecar)) {
 	t.Helper()
 
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		e := &env{t: t, boot: time.Now().Add(-time.Hour)}
 		e.server = memory.NewServer(e.now, func() time.Time {
 			return time.Now().Add(time.Duration(e.clockStep.Load()))

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/api"
@@ -70,7 +69,7 @@ func (s *sidecar) wantPending(want time.Time) {
 
 // afterFirstSuccess runs a test at 03:00 on January 1, when the nightly job has just succeeded.
 func afterFirstSuccess(t *testing.T, test func(t *testing.T, c *client)) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t).newSidecar().newClient(nightly)
 		c.wantIdle()
 		sleepUntil(january(1, 3))
@@ -81,7 +80,7 @@ func afterFirstSuccess(t *testing.T, test func(t *testing.T, c *client)) {
 }
 
 func TestFirstDeploymentWaitsForItsTick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		cluster := newCluster(t)
 		c := cluster.newSidecar().newClient(nightly)
 		verify.Error(t, c.RecordSuccess(job, locker.Success{ID: "manual-run", Fence: 1}, day), nil)
@@ -266,7 +265,7 @@ func TestReplacedExpressionIsForgottenDuringARun(t *testing.T) {
 }
 
 func TestJobThatHasOnlyFailedIsPending(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t).newSidecar().newClient(nightly)
 		c.wantIdle()
 		sleepUntil(january(1, 3))
@@ -279,7 +278,7 @@ func TestJobThatHasOnlyFailedIsPending(t *testing.T) {
 }
 
 func TestSchedulesBeyondTheLimitRunWithoutASeries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		s := newCluster(t).newSidecar()
 		for i := range maxTracked {
 			other := s.newClient("* * * * *")

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/api"
@@ -301,7 +300,7 @@ func TestYear(t *testing.T) {
 		for _, healthy := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s/%s/healthy=%v", name, expression, healthy), func(t *testing.T) {
 				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
+				verify.InVirtualTime(t, func(t *testing.T) {
 					y := newYear(t, expression, zone)
 					if !healthy {
 						y.planFaults()

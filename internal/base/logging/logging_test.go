@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // logged calls emit with a logger that writes to b, and flushes it.
@@ -39,7 +41,7 @@ func TestLogFormats(t *testing.T) {
 }
 
 func TestRepeatedWarningsAreThrottled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		var out bytes.Buffer
 		log := New(&out, "text", slog.LevelDebug)
 		defer close(log.output.tasks)
@@ -72,7 +74,7 @@ func (s *blockedWriter) Write(p []byte) (int, error) {
 }
 
 func TestLoggingNeverBlocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		out := &blockedWriter{open: make(chan struct{})}
 		log := New(out, "text", slog.LevelInfo)
 		defer close(log.output.tasks)

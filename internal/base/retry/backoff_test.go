@@ -3,8 +3,9 @@ package retry
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestBackoffDoublesUpToItsLimit(t *testing.T) {
@@ -21,7 +22,7 @@ func TestBackoffDoublesUpToItsLimit(t *testing.T) {
 }
 
 func TestSleepEndsWithItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 

@@ -4,14 +4,14 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/base/clock"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestThrottleRetiresWorkers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		start := time.Now()
 		q := NewQueue(func() clock.Instant { return clock.Instant(time.Since(start)) }, 8)
 		q.Throttle = func() bool { return time.Since(start) > 0 }

@@ -3,7 +3,6 @@ package health_test
 import (
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -12,7 +11,7 @@ import (
 )
 
 func TestResumePingsOnlyAnIdleStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		m, s := startIdle(t)
 		m.Resume(t.Context())
 		m.Resume(t.Context())
@@ -26,7 +25,7 @@ func TestResumePingsOnlyAnIdleStore(t *testing.T) {
 }
 
 func TestAllFirstRequestsWaitUntilASilentConnectionIsReplaced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		m, s := startIdle(t)
 		s.InjectOnce("inspect", storetest.DropRequest)
 
@@ -44,7 +43,7 @@ func TestAllFirstRequestsWaitUntilASilentConnectionIsReplaced(t *testing.T) {
 }
 
 func TestOnlyTheFirstRequestsWaitForAHangingStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		m, s := startIdle(t)
 		s.Inject(storetest.DropRequest)
 

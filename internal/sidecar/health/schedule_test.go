@@ -55,7 +55,7 @@ func startIdle(t *testing.T) (*health.Monitor, *meteredServer) {
 }
 
 func TestPingsFollowUse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		m, s := startIdle(t)
 
 		m.Claim(store.ClaimSpec{Key: "brief", TTL: time.Second})
@@ -73,7 +73,7 @@ func TestProbeAndScrapeOfIdleStoreAreCurrent(t *testing.T) {
 		"probe":  func(m *health.Monitor, ctx context.Context) { m.Status(ctx) },
 		"scrape": (*health.Monitor).Refresh,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		verify.InVirtualTime(t, func(t *testing.T) {
 			m, s := startIdle(t)
 			s.report.Store(&diagnosis.Report{Warnings: []diagnosis.Warning{{Check: diagnosis.CheckEviction}}})
 			observe(m, t.Context())
@@ -93,7 +93,7 @@ func TestProbeAndScrapeOfIdleStoreAreCurrent(t *testing.T) {
 }
 
 func TestScrapeDoesNotWaitForAHangingStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		m, s := startIdle(t)
 		s.Inject(storetest.DropRequest)
 
@@ -108,7 +108,7 @@ func TestScrapeDoesNotWaitForAHangingStore(t *testing.T) {
 }
 
 func TestPingsContinueUntilEveryNodeWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		a := &meteredServer{server: newServer()}
 		a.Inject(fail(store.ReasonUnavailable))
 		m, _ := start(t, redlock.New(redlock.Config{Nodes: []store.Store{a, newServer(), newServer()}, Names: []string{"a", "b", "c"}}))

@@ -47,7 +47,7 @@ func TestAcceptedChecks(t *testing.T) {
 			},
 		} {
 			t.Run(name+", "+topology, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				verify.InVirtualTime(t, func(t *testing.T) {
 					var log bytes.Buffer
 					m := health.NewMonitor(open(), store.MaxRequestTimeout, slog.New(slog.NewTextHandler(&log, nil)))
 					m.Accepted = []string{tc.accepted}
@@ -71,7 +71,7 @@ func TestAcceptedChecks(t *testing.T) {
 }
 
 func TestDangerIsLoggedAfterItWasUnverified(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		s := newServer(diagnosis.Warning{Check: diagnosis.CheckEviction, Unverified: true})
 		m, log := start(t, s)
 

@@ -19,6 +19,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/memory"
 	"github.com/locksidecar/locksidecar/internal/testutil/lockertest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated files")
@@ -155,7 +156,7 @@ func (brokenInspect) Inspect(context.Context, store.Key) (store.LockInfo, error)
 }
 
 func TestStoreRequestOutcomes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // virtual time keeps background renewals out of the counts
+	verify.InVirtualTime(t, func(t *testing.T) { // virtual time keeps background renewals out of the counts
 		m := New(idleConfig())
 		ctx := t.Context()
 		start := time.Now()

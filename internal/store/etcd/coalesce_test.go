@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestCallersShareOnlyReadThatStartsAfterThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		var c coalescer[string, int]
 		reads := 0
 		proceed := make(chan struct{})
@@ -39,7 +40,7 @@ func TestCallersShareOnlyReadThatStartsAfterThem(t *testing.T) {
 }
 
 func TestLateArrivalIsRetriedAndDelaysNoOtherKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		a := arrivals{byDir: make(map[string]*arrivalSlots)}
 		ctx := withTimeout(t, time.Second)
 

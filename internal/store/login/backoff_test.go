@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
@@ -63,7 +62,7 @@ func (s *server) keepTrying(t *testing.T, d time.Duration, want error) int32 {
 
 // Supabase blocks an address after ten failures within 150 s.
 func TestRejectedCredentialsAreRarelySent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		s := newServer()
 		if got := s.keepTrying(t, 150*time.Second, errRejected); got > 9 {
 			t.Errorf("logins in the first 150 s = %d, want at most 9", got)
@@ -75,7 +74,7 @@ func TestRejectedCredentialsAreRarelySent(t *testing.T) {
 }
 
 func TestChangedCredentialsAreSentAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		s := newServer()
 		s.keepTrying(t, time.Minute, errRejected)
 
@@ -86,7 +85,7 @@ func TestChangedCredentialsAreSentAtOnce(t *testing.T) {
 }
 
 func TestOtherFailuresCauseNoDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		s := newServer()
 		s.outcome = errDown
 		verify.Error(t, s.logIn("old"), errDown)
@@ -97,7 +96,7 @@ func TestOtherFailuresCauseNoDelay(t *testing.T) {
 }
 
 func TestExpiringLockEndsTheDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		s := newServer()
 		s.keepTrying(t, 20*time.Second, errRejected)
 

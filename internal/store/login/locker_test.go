@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/base/clock"
@@ -60,7 +59,7 @@ func TestLockIsKeptIfTheServerAcceptsThePasswordAgain(t *testing.T) {
 	for name, margin := range map[string]time.Duration{"plain client": 0, "exec": 5 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			for range 20 { // the delays are random
-				synctest.Test(t, func(t *testing.T) { renewJustInTime(t, margin) })
+				verify.InVirtualTime(t, func(t *testing.T) { renewJustInTime(t, margin) })
 			}
 		})
 	}

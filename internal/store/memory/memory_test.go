@@ -3,12 +3,12 @@ package memory
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func newServer() *Server {
@@ -27,7 +27,7 @@ func TestConformance(t *testing.T) {
 }
 
 func TestUnusedKeysAreDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		server := newServer()
 		backend := server.Store("")
 		for i := range 100_000 {

@@ -11,6 +11,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/memory"
 	"github.com/locksidecar/locksidecar/internal/store/redlock"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 const (
@@ -30,7 +31,7 @@ type process struct {
 
 // withNodes runs a test in virtual time, on servers whose clocks are a minute apart.
 func withNodes(t *testing.T, nodes int, test func(t *testing.T, p *process)) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		var servers []*memory.Server
 		for i := range nodes {
 			wall := func() time.Time { return time.Now().Add(time.Duration(i) * time.Minute) }

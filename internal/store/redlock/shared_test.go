@@ -66,7 +66,7 @@ func TestConcurrentReadersGetUniqueRisingFences(t *testing.T) {
 	const processes, readers, turns = 4, 8, 20
 	for name, skew := range map[string]time.Duration{"equal clocks": 0, "skewed clocks": time.Minute} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			verify.InVirtualTime(t, func(t *testing.T) {
 				var servers []*memory.Server
 				for i := range 3 {
 					servers = append(servers, memory.NewServer(now, func() time.Time { return time.Now().Add(time.Duration(i) * skew) }))
@@ -169,7 +169,7 @@ func TestHoldersOmitFenceOfReaderUntilMajorityAgrees(t *testing.T) {
 
 // Readers of an earlier version take their fences from every node.
 func TestReaderIsNotStarvedByReadersOfEarlierVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	verify.InVirtualTime(t, func(t *testing.T) {
 		servers := []*memory.Server{memory.NewServer(now, time.Now), memory.NewServer(now, time.Now), memory.NewServer(now, time.Now)}
 		p := newProcess(t, servers, 0)
 		for _, link := range p.links {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
@@ -63,7 +62,7 @@ func SharedConformance(t *testing.T, open func(t *testing.T, processes int) Fixt
 func ConformanceInVirtualTime(t *testing.T, open func(t *testing.T, processes int) Fixture) {
 	for _, c := range slices.Concat(lockCases, queueCases, keyCases, sharedCases, livenessCases, holderCases, modelCases()) {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { c.run(&test{t, open(t, processes)}) })
+			verify.InVirtualTime(t, func(t *testing.T) { c.run(&test{t, open(t, processes)}) })
 		})
 	}
 }

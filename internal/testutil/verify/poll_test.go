@@ -3,12 +3,11 @@ package verify
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
 func TestPollSlowsDownToItsIntervalAndTimesOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
 		start := time.Now()
 		var calls []int64
 		got := Poll(300*time.Millisecond, 100*time.Millisecond, func() bool {
@@ -22,7 +21,7 @@ func TestPollSlowsDownToItsIntervalAndTimesOut(t *testing.T) {
 }
 
 func TestPollRepeatsCallThatOutlastedTheTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
 		calls := 0
 		got := Poll(time.Second, time.Second, func() bool {
 			time.Sleep(time.Minute)
