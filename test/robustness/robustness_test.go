@@ -2,6 +2,7 @@ package robustness
 
 import (
 	"cmp"
+	"flag"
 	"fmt"
 	"log"
 	"math/rand/v2"
@@ -16,6 +17,8 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 	"github.com/locksidecar/locksidecar/test/robustness/history"
 )
+
+var oneSeed = flag.Bool("one-seed", false, "run only one of each store's fixed seeds in TestRobustness")
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == heartbeatArg {
@@ -45,7 +48,7 @@ func TestRobustness(t *testing.T) {
 		seeds := selectedSeeds(t)
 		left := soakDuration(t)
 		if len(seeds) == 0 && left <= 0 {
-			seeds = store.seeds
+			seeds = fixedSeeds(store)
 		}
 		for _, seed := range seeds {
 			left -= test(seed)
@@ -180,6 +183,13 @@ func selectedStores(t *testing.T) (selected []*stores.Kind) {
 		selected = append(selected, stores.All[i])
 	}
 	return selected
+}
+
+func fixedSeeds(store storeKind) []uint64 {
+	if *oneSeed {
+		return []uint64{cmp.Or(store.oddSeed, store.seeds[0])}
+	}
+	return store.seeds
 }
 
 // selectedSeeds returns ROBUSTNESS_SEEDS.

@@ -17,7 +17,7 @@ type storeKind struct {
 
 	seeds   []uint64 // of TestRobustness; together they inject every fault
 	jobSeed uint64   // of TestScheduledJobs; on Redis, etcd and ZooKeeper, it kills the master or leader
-	oddSeed uint64   // of TestMixedVersions, so that it combines faults
+	oddSeed uint64   // of TestMixedVersions and -one-seed, so that it combines faults
 
 	isolation []fault      // of TestIsolation
 	liveness  []timedFault // of TestLiveness
