@@ -2,7 +2,10 @@ package main
 
 import (
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,6 +21,65 @@ func TestEachJobHasTheHistory(t *testing.T) {
 	for _, step := range checkouts {
 		if !strings.Contains(step, "fetch-depth: 0") {
 			t.Errorf("this step lacks fetch-depth: 0\n%s", step)
+		}
+	}
+}
+
+// runCI runs .ci/run with a make that only records its targets, and fails for one of them.
+func runCI(t *testing.T, failing string, args ...string) (targets []string, output string, err error) {
+	t.Helper()
+	dir := t.TempDir()
+	for name, script := range map[string]string{
+		"make":   `echo "$*" >>"$CALLS"; for word; do [ "$word" != "$FAILING" ] || exit 2; done`,
+		"docker": "true",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	// Go's test cache notices a change only to the files that the test itself has opened.
+	must(os.ReadFile("../.ci/run"))
+
+	calls := filepath.Join(dir, "calls")
+	cmd := exec.CommandContext(t.Context(), "../.ci/run", args...)
+	cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "CALLS="+calls, "FAILING="+failing, "KIND_NODE_IMAGE=node")
+	out, err := cmd.CombinedOutput()
+
+	words := strings.Fields(string(must(os.ReadFile(calls))))
+	targets = slices.DeleteFunc(words, func(word string) bool { return strings.HasPrefix(word, "-") })
+	slices.Sort(targets)
+	return slices.Compact(targets), string(out), err
+}
+
+func TestWorkflowHasTheSuitesOfTheFullRun(t *testing.T) {
+	want, output, err := runCI(t, "", "full")
+	if err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+
+	// The first three only build, and the job e2e has the scenarios of the last.
+	got := []string{"servers", "kube-apiserver", "compile-tests", "e2e-short"}
+	workflow := string(must(os.ReadFile("../.github/workflows/ci.yml")))
+	for _, match := range regexp.MustCompile(` targets: (.*)`).FindAllStringSubmatch(workflow, -1) {
+		got = append(got, strings.Fields(match[1])...)
+	}
+	slices.Sort(got)
+
+	if !slices.Equal(got, want) {
+		t.Errorf("targets of the workflow = %q, want those of .ci/run full, %q", got, want)
+	}
+}
+
+func TestEachFailedStepFailsCIAndStopsNoOther(t *testing.T) {
+	for _, args := range [][]string{nil, {"full"}} {
+		all, _, _ := runCI(t, "", args...)
+		for _, failing := range all {
+			ran, output, err := runCI(t, failing, args...)
+			_, summary, _ := strings.Cut(output, "\nFAILED:\n")
+			if err == nil || !strings.Contains(summary, failing) || !slices.Equal(ran, all) {
+				t.Errorf(".ci/run %s returned %v, want all steps and a failure of %s:\n%s", args, err, failing, output)
+			}
 		}
 	}
 }
