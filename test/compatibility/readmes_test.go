@@ -113,7 +113,7 @@ func parseReadme(t *testing.T, text string) readmeCode {
 			switch span := match[1]; {
 			case leadPattern.MatchString(span):
 				code.leader = span
-			case strings.HasSuffix(span, ")") && span != "work(lock)": // the client calls work
+			case strings.HasSuffix(span, ")") && !strings.HasPrefix(span, "work("): // the client calls work
 				calls = append(calls, span)
 			}
 		}
