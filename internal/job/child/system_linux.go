@@ -2,6 +2,7 @@ package child
 
 import (
 	"os"
+	"runtime"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -47,7 +48,12 @@ func killGroupAtExit(group int) error {
 // suspendSelf suspends this process until it receives SIGCONT. It uses SIGTTIN,
 // which is not caught here and, unlike SIGSTOP, is discarded if no shell could
 // resume the process. Signalling the calling thread makes the call synchronous.
-func suspendSelf() { _ = unix.Tgkill(os.Getpid(), unix.Gettid(), unix.SIGTTIN) }
+func suspendSelf() {
+	runtime.LockOSThread() // otherwise the goroutine can change its thread after Gettid
+	defer runtime.UnlockOSThread()
+
+	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), unix.SIGTTIN)
+}
 
 const (
 	ioctlGetTermios = unix.TCGETS
