@@ -125,7 +125,7 @@ func responseFacts(resp response) []string {
 
 // Only the type of these fields is compared.
 var (
-	varyingField = anchored(`fencing_token|.*_at|at|since|version|commit|go|renewals|queue_length|(age|valid|held|oldest|expires|free|for|waited).*_ms`)
+	varyingField = anchored(`fencing_token|.*_at|at|since|version|commit|go|renewals|queue_length|(age|valid|held|oldest|expires|free|for).*_ms`)
 	proseField   = anchored(`title|detail|warnings`)
 )
 
@@ -142,6 +142,7 @@ func valueFacts(path, name string, value any) []string {
 	var facts []string
 	switch typed := value.(type) {
 	case map[string]any:
+		delete(typed, "waited_ms") // it is absent after a wait of less than 1 ms; see waitedGrant
 		for name, field := range typed {
 			facts = append(facts, valueFacts(path+"."+name, name, field)...)
 		}
