@@ -87,6 +87,9 @@ func (r jobRuns) table(withLatest bool) cli.Table {
 	if withLatest && r.latest != nil {
 		_, id, _ := r.latest.Key.SplitRun()
 		t.Add("latest run", cli.Printable(id))
+		if r.latest.IsAttempt() {
+			t.Add("run state", cli.DescribeStoredState(*r.latest.LockInfo))
+		}
 		t.Add("run by", cli.Printable(r.latest.Holder.Pod))
 		t.Add("run began", r.latest.Holder.Since.Format(time.RFC3339))
 		t.Add("run note", cli.Printable(r.latest.Holder.Note))

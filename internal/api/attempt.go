@@ -1,10 +1,17 @@
 package api
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
-// attemptMarker starts the note of a done record that exec --at-most-once has stored before its
-// command began. It is part of the stored format. The note is the only part of a record that a
-// client can set, and that sidecars of all versions keep.
+// AttemptID returns the run ID under which the key KEY@TICK has the record of its nth attempt.
+// It is part of the stored format.
+func AttemptID(n int) string { return "attempt-" + strconv.Itoa(n) }
+
+// attemptMarker starts the note of a done record that was stored before its work began, by
+// exec --at-most-once or for an attempt of a schedule. It is part of the stored format. The note is
+// the only part of a record that a client can set, and that sidecars of all versions keep.
 const attemptMarker = "[at-most-once]"
 
 // NoteOfAttempt returns the note for a done record that proves only that its run has started.

@@ -22,7 +22,7 @@ func TickRetention(untilNextTick time.Duration) time.Duration {
 	return min(max(0, untilNextTick), MaxKeep-KeepAfterNextTick) + KeepAfterNextTick
 }
 
-// Schedule is the response to GET /schedules/{key}. It has either Due or SleepMS.
+// Schedule is the response to GET and POST /schedules/{key}. It has either Due or SleepMS.
 type Schedule struct {
 	After   string   `json:"after"` // the parameter of the client's next request
 	Due     *DueTick `json:"due,omitempty"`
@@ -36,4 +36,6 @@ type DueTick struct {
 	Note   string `json:"note"`    // the default note of KEY@ID
 	WaitMS int64  `json:"wait_ms"` // for KEY@ID and KEY together
 	KeepMS int64  `json:"keep_ms"` // for the done record and the last success
+
+	Attempt int `json:"attempt,omitempty"` // the number of the attempt that a POST has recorded
 }

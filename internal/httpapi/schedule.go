@@ -11,19 +11,21 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
-const maxCronLength = 512
+const (
+	maxCronLength = 512
 
-var scheduleParams = []string{"cron", "after", "max_delay", "ttl", "max_hold", "note"}
+	defaultRetryDelay = 10 * time.Second
+	maxRetryDelay     = 24 * time.Hour
+)
+
+var (
+	scheduleParams = []string{"cron", "after", "max_delay", "attempts", "retry_delay", "tick", "ttl", "max_hold", "note"}
+	attemptsRange  = fmt.Sprintf("must be an integer from 1 to %d", schedule.MaxAttempts)
+)
 
 // getSchedule serves GET and HEAD /schedules/{key}.
 func (h *handler) getSchedule(w http.ResponseWriter, r *http.Request, in *input) error {
-	query := schedule.Query{
-		Key:      in.key,
-		Cron:     in.cron(),
-		After:    in.time("after"),
-		MaxDelay: in.duration("max_delay", 0, time.Second, maxHoldLimit),
-	}
-	h.checkRunnable(in)
+	query := h.scheduleQuery(in)
 	if in.err != nil {
 		return in.err
 	}
@@ -33,6 +35,54 @@ func (h *handler) getSchedule(w http.ResponseWriter, r *http.Request, in *input)
 		return err
 	}
 	return respond(w, r, http.StatusOK, response)
+}
+
+// startAttempt serves POST /schedules/{key}.
+func (h *handler) startAttempt(w http.ResponseWriter, r *http.Request, in *input) error {
+	query := h.scheduleQuery(in)
+	if !in.has("tick") {
+		in.invalid("tick", "is required")
+	}
+	if in.err != nil {
+		return in.err
+	}
+
+	response, err := h.Schedules.StartAttempt(r.Context(), query, h.ttl(in, h.DefaultTTL))
+	if err != nil {
+		return err
+	}
+	return respond(w, r, http.StatusOK, response)
+}
+
+func (h *handler) scheduleQuery(in *input) schedule.Query {
+	query := schedule.Query{
+		Key:      in.key,
+		Cron:     in.cron(),
+		After:    in.time("after"),
+		MaxDelay: in.duration("max_delay", 0, time.Second, maxHoldLimit),
+
+		Attempts:   int(in.integer("attempts", 0, 1, schedule.MaxAttempts, attemptsRange)),
+		RetryDelay: in.duration("retry_delay", defaultRetryDelay, time.Second, maxRetryDelay),
+		HeldTick:   in.time("tick"),
+	}
+	h.checkRunnable(in)
+	checkAttempts(in, query.Attempts)
+	return query
+}
+
+func checkAttempts(in *input, attempts int) {
+	if attempts > 0 {
+		if _, err := schedule.AttemptKey(in.key, time.Now(), attempts); err != nil {
+			in.fail("invalid_key", "", "the key is too long for the records of attempts: "+err.Error())
+		}
+		return
+	}
+
+	for _, name := range []string{"retry_delay", "tick"} {
+		if in.has(name) {
+			in.invalid(name, "requires attempts")
+		}
+	}
 }
 
 // checkRunnable finds now what would make the acquisitions fail at the first tick.

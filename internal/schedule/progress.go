@@ -14,71 +14,100 @@ type progress struct {
 
 	// These are set only if the store was read.
 	neverSucceeded bool
-	running        bool // a client holds the lock of the latest tick
+	running        bool     // another client holds the lock of the latest tick
+	attempts       attempts // at the latest tick, unless it has succeeded
 }
 
-// progress reads the store only if the remembered result may be outdated. A healthy schedule
-// costs one read per tick, after the run.
+// progress reads the store only if the remembered result may be outdated. Without attempts, a
+// healthy schedule costs one read per tick, after the run.
 func (t *Tracker) progress(ctx context.Context, r request) (progress, error) {
 	remembered, hasRoom := t.recall(r.Query)
-	if r.needsNoRead(remembered) {
-		return progress{pending: remembered}, nil
-	}
+	switch {
+	case r.After.IsZero(): // a client that starts always reads
 
-	if !hasRoom && !r.After.Before(r.latest) {
+	case remembered.Equal(r.next):
+		return progress{pending: r.next}, nil
+
+	case !hasRoom && r.Attempts == 0 && !r.After.Before(r.latest):
 		return progress{pending: r.next}, nil // nothing is due, and the read would serve only the metric
+
+	case remembered.Equal(r.latest) && r.isNewTick():
+		// Only the holder of the tick's lock knows that an attempt is neither running nor done.
+		recorded, err := t.readAttempts(ctx, r)
+		if err != nil || recorded.used == 0 || r.holdsLatest() {
+			return progress{pending: r.latest, attempts: recorded}, err
+		}
 	}
 
-	succeeded, running, err := t.read(ctx, r.Key, r.latest)
+	job, err := t.readProgress(ctx, r, remembered)
+	if err == nil {
+		t.remember(r.Query, job.pending)
+	}
+	return job, err
+}
+
+// isNewTick reports whether the client can try the latest tick unchecked: if it has succeeded
+// elsewhere, the client finds its done record. An older record may have expired, because its
+// writer can have another expression.
+func (r request) isNewTick() bool {
+	return r.After.Before(r.latest) && r.at.Sub(r.latest) < api.KeepAfterNextTick/2 && !r.isTooLate(r.at)
+}
+
+func (t *Tracker) readProgress(ctx context.Context, r request, remembered time.Time) (progress, error) {
+	var recorded attempts
+	succeeded, held, err := t.readSuccess(ctx, r.Key, r.latest)
+	if err == nil && succeeded.Before(r.latest) {
+		recorded, err = t.readAttempts(ctx, r)
+	}
+
+	// An attempt that has started between these reads would look as if it had failed.
+	if err == nil && recorded.used > 0 && !held {
+		succeeded, held, err = t.readSuccess(ctx, r.Key, r.latest)
+	}
 	if err != nil {
 		return progress{}, err
 	}
 
-	job := progress{pending: r.pendingTick(succeeded, remembered, running), neverSucceeded: succeeded.IsZero(), running: running}
-	t.remember(r.Query, job.pending)
-	return job, nil
+	return progress{
+		pending:        r.pendingTick(succeeded, remembered, held || recorded.used > 0),
+		neverSucceeded: succeeded.IsZero(),
+		running:        held && !r.holdsLatest(),
+		attempts:       recorded,
+	}, nil
 }
 
 // pendingTick returns the first tick that has not succeeded. Until a job has succeeded with this
-// expression, nothing says since when it has had it, so only the ticks that a client has met count.
-func (r request) pendingTick(succeeded, remembered time.Time, running bool) time.Time {
-	var unfinished time.Time
-	if !succeeded.IsZero() {
-		unfinished = r.Cron.Next(succeeded)
-		if r.Cron.Latest(succeeded).Equal(succeeded) {
-			return unfinished
-		}
-	}
+// expression, nothing says since when it has had it, so only the ticks that a client has seen count.
+// hasBegun means that a client has taken up the latest tick.
+func (r request) pendingTick(succeeded, remembered time.Time, hasBegun bool) time.Time {
+	switch {
+	case succeeded.IsZero(): // a new job waits for its next tick
+		return r.firstSeenTick(remembered, hasBegun)
 
-	met := r.next
+	case r.Cron.Latest(succeeded).Equal(succeeded):
+		return r.Cron.Next(succeeded)
+
+	default: // a changed expression starts with its latest tick
+		return later(r.Cron.Next(succeeded), r.firstSeenTick(remembered, hasBegun || !r.isTooLate(r.at)))
+	}
+}
+
+// firstSeenTick returns the earliest tick at which the job is known to have had this expression.
+func (r request) firstSeenTick(remembered time.Time, includesLatest bool) time.Time {
 	switch {
 	case !remembered.IsZero() && !remembered.After(r.latest):
-		met = remembered
-	case running, !succeeded.IsZero() && !r.isTooLate(r.at):
-		met = r.latest
+		return remembered
+	case includesLatest:
+		return r.latest
 	case !r.After.IsZero():
-		met = r.Cron.Next(r.After)
+		return r.Cron.Next(r.After)
+	default:
+		return r.next
 	}
-	return later(unfinished, met)
 }
 
-// needsNoRead reports whether the remembered pending tick is enough to respond.
-func (r request) needsNoRead(pending time.Time) bool {
-	if r.After.IsZero() {
-		return false
-	}
-	if pending.Equal(r.next) {
-		return true
-	}
-
-	// If the tick has just succeeded elsewhere, the client finds its done record. An older record
-	// may have expired, because its writer can have another expression.
-	isRecent := r.at.Sub(r.latest) < api.KeepAfterNextTick/2 && !r.isTooLate(r.at)
-	return pending.Equal(r.latest) && r.After.Before(r.latest) && isRecent
-}
-
-// read returns the time up to which the job has succeeded, or zero.
-func (t *Tracker) read(ctx context.Context, job store.Key, latest time.Time) (succeeded time.Time, running bool, err error) {
+// readSuccess returns the time up to which the job has succeeded, or zero.
+func (t *Tracker) readSuccess(ctx context.Context, job store.Key, latest time.Time) (succeeded time.Time, running bool, err error) {
 	run, err := store.RunKey(job, runID(latest))
 	if err != nil {
 		return time.Time{}, false, err

@@ -1,6 +1,7 @@
 // Package schedule decides which tick of a scheduled job is due. It has the rules that all
-// clients share, so that none of them parses an expression or reads a clock. It only reads the
-// store: a client runs the tick under the locks of exec --cron, which provide the exclusion.
+// clients share, so that none of them parses an expression or reads a clock. It writes only the
+// records of attempts: a client runs the tick under the locks of exec --cron, which provide the
+// exclusion.
 //
 // A client asks again at least once a minute, and once more when it holds both locks. That
 // covers clock steps and suspended machines, which a timer does not notice.
@@ -8,7 +9,6 @@ package schedule
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/api"
@@ -32,21 +32,52 @@ type Query struct {
 	Cron     *cron.Schedule
 	After    time.Time     // the client has dealt with all ticks up to this time; zero when it starts
 	MaxDelay time.Duration // no run starts later than this after its tick; 0 for no limit
+
+	Attempts   int           // the limit for a tick's starts by all clients; 0 if they are not counted
+	RetryDelay time.Duration // between the starts of the first two attempts; it then doubles
+	HeldTick   time.Time     // the tick whose lock the client holds; only with Attempts
 }
 
 // Check returns the tick that is due, or how long to sleep. Its errors are those of the store.
 func (t *Tracker) Check(ctx context.Context, q Query) (api.Schedule, error) {
-	now := t.cfg.Now()
-	if q.After.Sub(now) > maxClockLead {
-		q.After = time.Time{}
-	}
-	r := request{Query: q, at: now, latest: q.Cron.Latest(now), next: q.Cron.Next(now)}
-
-	job, err := t.progress(ctx, r)
+	d, err := t.newDecision(ctx, q)
 	if err != nil {
 		return api.Schedule{}, err
 	}
-	return r.decide(job, t.cfg.Now()), nil
+
+	response := d.decide()
+	if response.Due != nil && q.Attempts > 0 && q.HeldTick.IsZero() {
+		if until := t.offerAttempt(d); until.After(d.now) {
+			return d.postpone(until), nil
+		}
+	}
+	return response, nil
+}
+
+// StartAttempt is Check for a client that holds both locks. If q.HeldTick is due, it records an
+// attempt. ttl is that of the client's locks.
+func (t *Tracker) StartAttempt(ctx context.Context, q Query, ttl time.Duration) (api.Schedule, error) {
+	d, err := t.newDecision(ctx, q)
+	if err != nil {
+		return api.Schedule{}, err
+	}
+
+	response := d.decide()
+	if response.Due == nil || !d.holdsLatest() {
+		return response, nil
+	}
+
+	response.Due.Attempt = d.job.attempts.used + 1
+	if err := t.recordAttempt(ctx, d.request, *response.Due, ttl); err != nil {
+		return api.Schedule{}, err
+	}
+	return response, nil
+}
+
+func (t *Tracker) newDecision(ctx context.Context, q Query) (decision, error) {
+	r := newRequest(q, t.cfg.Now())
+	job, err := t.progress(ctx, r)
+	return decision{request: r, job: job, now: t.cfg.Now()}, err
 }
 
 // request is a Query, and the ticks around the time of its arrival.
@@ -55,66 +86,27 @@ type request struct {
 	at, latest, next time.Time
 }
 
-// decide applies the rules. Durations count from now, because reading the store takes time.
-func (r request) decide(job progress, now time.Time) api.Schedule {
-	latest, next := r.latest, r.next
-	untilNext := max(0, next.Sub(now)) // the tick may have arrived during the read
-
-	// first is the earliest tick that still needs this client.
-	first := job.pending
-	switch {
-	case !r.After.IsZero():
-		first = later(first, r.Cron.Next(r.After))
-	case job.neverSucceeded && job.running:
-		first = latest // a replica that replaces the running one must be able to take over
-	case job.neverSucceeded:
-		first = next
+func newRequest(q Query, now time.Time) request {
+	if q.After.Sub(now) > maxClockLead {
+		q.After = time.Time{}
 	}
-
-	idle := api.Schedule{
-		After:   runID(later(r.After, latest)),
-		SleepMS: max(1, roundUpToMillis(min(untilNext, maxSleep))),
-	}
-	switch {
-	case first.After(latest):
-		return idle
-	case r.isTooLate(r.at) && job.running:
-		return idle
-	case r.isTooLate(r.at):
-		idle.Dropped = describeDropped(first, latest, "the maximum delay of "+duration.Format(r.MaxDelay)+" has passed")
-		return idle
-	}
-
-	lastStart := next
-	if r.isTooLate(next) {
-		lastStart = latest.Add(r.MaxDelay)
-	}
-	previous := r.Cron.Latest(latest.Add(-time.Second))
-	response := api.Schedule{
-		After: runID(previous),
-		Due: &api.DueTick{
-			ID:     runID(latest),
-			Note:   fmt.Sprintf("%.*s", api.MaxNoteLength, api.Printable(api.ScheduleNotePrefix+r.Cron.String())),
-			WaitMS: roundUpToMillis(max(0, lastStart.Sub(now))),
-			KeepMS: roundUpToMillis(api.TickRetention(untilNext)),
-		},
-	}
-	if first.Before(latest) {
-		response.Dropped = describeDropped(first, previous, "the tick "+runID(latest)+" is due")
-	}
-	return response
+	return request{Query: q, at: now, latest: q.Cron.Latest(now), next: q.Cron.Next(now)}
 }
 
-// isTooLate reports whether a run of the latest tick must not start at the given time.
+// holdsLatest is false if another tick has arrived while the client waited for its locks.
+func (r request) holdsLatest() bool { return !r.HeldTick.IsZero() && r.HeldTick.Equal(r.latest) }
+
+// isTooLate reports whether the maximum delay forbids a run of the latest tick at the given time.
 func (r request) isTooLate(start time.Time) bool {
 	return r.MaxDelay > 0 && start.Sub(r.latest) > r.MaxDelay
 }
 
-func describeDropped(first, last time.Time, reason string) string {
-	if first.Equal(last) {
-		return fmt.Sprintf("the tick %s has not succeeded, and is dropped because %s", runID(first), reason)
+// lastStart returns the time until which the latest tick can start.
+func (r request) lastStart() time.Time {
+	if r.isTooLate(r.next) {
+		return r.latest.Add(r.MaxDelay)
 	}
-	return fmt.Sprintf("the ticks from %s to %s have not succeeded, and are dropped because %s", runID(first), runID(last), reason)
+	return r.next
 }
 
 // runID returns the ID under which exec --cron runs a tick.

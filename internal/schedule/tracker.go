@@ -15,8 +15,8 @@ const (
 	// maxTracked bounds the memory and the number of series. Further schedules run without a series.
 	maxTracked = 2000
 
-	// forgetAfter is how long a schedule is tracked after its last request, unless a client is
-	// running it or waiting for its run.
+	// forgetAfter is how long a schedule is tracked after its last request, and after a client
+	// was last seen running it or waiting for its run.
 	forgetAfter = 3 * maxSleep
 )
 
@@ -25,11 +25,16 @@ type Locks interface {
 	Holders(ctx context.Context, key store.Key) ([]store.Grant, error)
 	LastSuccess(ctx context.Context, job store.Key) (*locker.StoredSuccess, error)
 	List() []locker.Entry
+
+	Acquire(ctx context.Context, r locker.Request) (grant locker.Status, repeated bool, err error)
+	Release(key store.Key, h locker.Handle, options locker.ReleaseOptions) error
+	Disconnected(id locker.GrantID, reason locker.DisconnectReason)
 }
 
 // Config configures a Tracker. All fields are required.
 type Config struct {
 	Locks       Locks
+	Holder      string                // this sidecar's name in the store
 	ResumeStore func(context.Context) // precedes the reads of the store
 	Now         func() time.Time      // the wall clock
 	Log         *slog.Logger
@@ -43,6 +48,7 @@ type Tracker struct {
 
 	mu      sync.Mutex
 	tracked map[scheduleID]*tracked
+	hanging map[store.Key]bool // see ReachedMaxHold
 }
 
 // scheduleID includes the expression, because a key has two during a reload.
@@ -51,15 +57,18 @@ type scheduleID struct {
 	expression string
 }
 
+func (q Query) id() scheduleID { return scheduleID{q.Key, q.Cron.String()} }
+
 type tracked struct {
 	cron    *cron.Schedule
 	pending time.Time
 	asked   time.Time // on the monotonic clock
+	offer   offer
 }
 
 // NewTracker returns a Tracker without schedules.
 func NewTracker(cfg Config) *Tracker {
-	return &Tracker{cfg: cfg, tracked: make(map[scheduleID]*tracked)}
+	return &Tracker{cfg: cfg, tracked: make(map[scheduleID]*tracked), hanging: make(map[store.Key]bool)}
 }
 
 // Pending returns, for each key that a client schedules, the first tick that has neither succeeded
@@ -84,6 +93,22 @@ func (t *Tracker) Pending() map[store.Key]time.Time {
 	return pending
 }
 
+// ReachedMaxHold notes that a connected client has lost a lock to its maximum hold. If it is the
+// lock of a tick, the work hangs. That client has no lock and sends no request, like one that has
+// stopped, but the alert must see its job. So the job stays tracked until a client asks again.
+func (t *Tracker) ReachedMaxHold(lock store.Key) {
+	job, run, _ := lock.SplitRun()
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	for id, s := range t.tracked {
+		if id.key == job && isTick(run, s.cron) {
+			t.hanging[job] = true
+		}
+	}
+}
+
 // recall notes a request, and returns the remembered pending tick or zero.
 func (t *Tracker) recall(q Query) (pending time.Time, hasRoom bool) {
 	pending, hasRoom = t.touch(q)
@@ -105,7 +130,8 @@ func (t *Tracker) touch(q Query) (pending time.Time, hasRoom bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	s := t.tracked[scheduleID{q.Key, q.Cron.String()}]
+	delete(t.hanging, q.Key)
+	s := t.tracked[q.id()]
 	if s == nil {
 		return time.Time{}, len(t.tracked) < maxTracked
 	}
@@ -117,9 +143,10 @@ func (t *Tracker) remember(q Query, pending time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	id := scheduleID{q.Key, q.Cron.String()}
-	if t.tracked[id] != nil || len(t.tracked) < maxTracked {
-		t.tracked[id] = &tracked{cron: q.Cron, pending: pending, asked: time.Now()}
+	if s := t.tracked[q.id()]; s != nil {
+		s.pending = pending
+	} else if len(t.tracked) < maxTracked {
+		t.tracked[q.id()] = &tracked{cron: q.Cron, pending: pending, asked: time.Now()}
 	}
 }
 
@@ -129,11 +156,16 @@ type runSet map[store.Key]map[string]bool
 // hasTick reports whether one of a job's runs is a tick of the expression.
 func (runs runSet) hasTick(job store.Key, expression *cron.Schedule) bool {
 	for id := range runs[job] {
-		if tick, err := time.Parse(time.RFC3339, id); err == nil && expression.Next(tick.Add(-time.Second)).Equal(tick) {
+		if isTick(id, expression) {
 			return true
 		}
 	}
 	return false
+}
+
+func isTick(runID string, expression *cron.Schedule) bool {
+	tick, err := time.Parse(time.RFC3339, runID)
+	return err == nil && expression.Next(tick.Add(-time.Second)).Equal(tick)
 }
 
 // localRuns returns the runs whose locks this sidecar's clients hold or wait for.
@@ -157,7 +189,10 @@ func (t *Tracker) forgetStopped(runs runSet) {
 	defer t.mu.Unlock()
 
 	for id, s := range t.tracked {
-		if time.Since(s.asked) > forgetAfter && !runs.hasTick(id.key, s.cron) {
+		switch {
+		case runs.hasTick(id.key, s.cron):
+			s.asked = time.Now() // the alert must see the tick if this run crashes
+		case time.Since(s.asked) > forgetAfter && !t.hanging[id.key]:
 			delete(t.tracked, id)
 		}
 	}
