@@ -17,9 +17,12 @@ EXPRESSION has five fields, or is a name such as @daily or '@every 5m'. It is in
 UTC unless it starts with CRON_TZ=ZONE. CMD runs as under exec --cron, and gets
 the tick in LOCK_RUN_ID.
 
-If CMD fails or its replica dies, another replica runs the tick. Runs never
-overlap. After downtime or a slow run, only the latest tick runs. A job that has
-never succeeded waits for its next tick.
+Set --attempts. If CMD fails or its replica dies, the tick then starts again
+after a delay, up to that many times in all. Without the flag, each replica
+tries once, and again after each restart.
+
+Runs never overlap. After downtime or a slow run, only the latest tick runs. A
+job that has never succeeded waits for its next tick.
 
 Between runs, SIGTERM ends the schedule with exit code 0. During a run, a signal
 is forwarded to CMD, and the schedule ends with CMD's exit code.`
@@ -29,13 +32,13 @@ func scheduleCommand() *cobra.Command {
 		Use:   "schedule [flags] KEY EXPRESSION -- CMD [ARG...]",
 		Short: "Run a command on a schedule, on one of several replicas",
 		Long:  scheduleHelp,
-		Example: `  locksidecar schedule nightly-report 'CRON_TZ=Europe/Berlin 0 3 * * *' -- ./report.sh
-  LOCKSIDECAR_REDIS_ADDRS=redis:6379 locksidecar schedule --direct cleanup '@every 5m' -- ./cleanup.sh`,
+		Example: `  locksidecar schedule --attempts 5 nightly-report 'CRON_TZ=Europe/Berlin 0 3 * * *' -- ./report.sh
+  LOCKSIDECAR_REDIS_ADDRS=redis:6379 locksidecar schedule --direct --attempts 1 cleanup '@every 5m' -- ./cleanup.sh`,
 		DisableFlagsInUseLine: true,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
 				return errors.New("expected KEY EXPRESSION -- CMD, with the expression in quotes, for example: " +
-					"locksidecar schedule nightly-report '0 3 * * *' -- ./report.sh")
+					"locksidecar schedule --attempts 5 nightly-report 'CRON_TZ=UTC 0 3 * * *' -- ./report.sh")
 			}
 			return nil
 		},
@@ -43,6 +46,8 @@ func scheduleCommand() *cobra.Command {
 	}
 
 	flags := cmd.Flags()
+	flags.Int("attempts", 0, "Start a tick at most `N` times (1 to 10) on all replicas together, counting crashes")
+	flags.Var(newDurationValue(""), "retry-delay", "With --attempts, the least time between the first two starts; it then doubles (default 10s)")
 	flags.Var(newDurationValue(""), "max-delay", "Drop a tick that cannot start within DURATION (default: it can start until the next tick)")
 	flags.BoolP("verbose", "v", false, "Report waiting, skips and runs on stderr")
 	flags.Bool("direct", false, "Connect to the store directly, without a sidecar")
@@ -59,10 +64,15 @@ func runSchedule(cmd *cobra.Command, args []string) error {
 		Parameters:     requestParameters(cmd),
 		Build:          sidecar.Build(readBuildInfo()),
 		MaxDelay:       durationFlag(cmd, "max-delay"),
+		RetryDelay:     durationFlag(cmd, "retry-delay"),
 		BreakCommand:   func(flags ...string) string { return suggest(cmd, "break", args[0], flags...) },
 		BackgroundWait: defaultBackgroundWait,
 		AllowDaemons:   true,
 		Verbose:        boolFlag(cmd, "verbose"),
+	}
+	if cmd.Flags().Changed("attempts") {
+		attempts, _ := cmd.Flags().GetInt("attempts")
+		options.Attempts = &attempts
 	}
 	if !boolFlag(cmd, "direct") {
 		var err error

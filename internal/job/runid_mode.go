@@ -12,6 +12,9 @@ import (
 type idMode struct {
 	*execution
 	runID *runID
+
+	// beforeKey, if set, is called under the lock KEY@ID. Its error ends the acquisition.
+	beforeKey func(context.Context) error
 }
 
 func (x *idMode) acquire(ctx context.Context) (heldLocks, error) {

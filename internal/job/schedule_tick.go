@@ -3,11 +3,14 @@ package job
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
 	"os"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/base/duration"
+	"github.com/locksidecar/locksidecar/internal/base/interrupt"
 	"github.com/locksidecar/locksidecar/internal/job/child"
 )
 
@@ -17,8 +20,11 @@ var errNoLongerDue = errors.New("the tick is no longer due")
 // supplies the tick and its deadline.
 type tickMode struct {
 	idMode
-	ask     func(context.Context) (api.Schedule, error)
-	started bool
+	ask func(ctx context.Context, method, heldTick string) (api.Schedule, error)
+
+	attempt    int // 0 unless the sidecar has recorded one
+	started    bool
+	stopReason string // why the command was stopped, if it was
 }
 
 func (s *scheduler) newTick(due api.DueTick) *tickMode {
@@ -33,6 +39,9 @@ func (s *scheduler) newTick(due api.DueTick) *tickMode {
 		schedule: s.expression,
 		nextTick: x.began.Add(duration.Millis(due.WaitMS)),
 	}
+	if s.Attempts != nil {
+		tick.beforeKey = func(ctx context.Context) error { return tick.confirm(ctx, http.MethodGet) }
+	}
 	x.mode = tick
 	return tick
 }
@@ -40,22 +49,57 @@ func (s *scheduler) newTick(due api.DueTick) *tickMode {
 // runOnce is run for a process that continues afterwards.
 func (x *tickMode) runOnce(ctx context.Context) error {
 	defer os.Setenv(outerLocksVariable, os.Getenv(outerLocksVariable))
-	return x.run(ctx)
+	x.waitReport = x.newWaitReport()
+
+	locks, err := x.execution.acquire(ctx)
+	if err != nil {
+		return x.notStarted(err)
+	}
+	if err := x.startAttempt(ctx); err != nil {
+		x.abandon(locks)
+		return err
+	}
+	return x.runAndRelease(locks)
 }
 
-// acquire asks again when it has the locks. If this process was paused, the tick may have
-// succeeded so long ago that its done record has expired.
+// acquire asks again when it has the locks, unless startAttempt will. If this process was paused,
+// the tick may have succeeded so long ago that its done record has expired.
 func (x *tickMode) acquire(ctx context.Context) (heldLocks, error) {
 	locks, err := x.idMode.acquire(ctx)
-	if err != nil {
+	if err != nil || x.Attempts != nil {
 		return locks, err
 	}
+	return locks, x.confirm(ctx, http.MethodGet)
+}
 
-	response, err := x.ask(ctx)
-	if err == nil && (response.Due == nil || response.Due.ID != x.runID.id) {
-		err = errNoLongerDue
+// startAttempt has the sidecar record an attempt, if they are counted. A signal during that
+// request ends the schedule after the run. Forwarding it would kill the command as it starts,
+// and waste the attempt.
+func (x *tickMode) startAttempt(ctx context.Context) error {
+	if x.Attempts == nil || ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
-	return locks, err
+
+	ctx = context.WithoutCancel(ctx)
+	_, stop := interrupt.OnSignal(ctx, x.signals)
+	err := x.confirm(ctx, http.MethodPost)
+	if signal := stop(); signal != nil && err == nil {
+		x.logf("%v; stopping after %s, whose attempt is already recorded", signal, x.runID)
+	}
+	return err
+}
+
+// confirm asks whether the tick is still due.
+func (x *tickMode) confirm(ctx context.Context, method string) error {
+	response, err := x.ask(ctx, method, x.runID.id)
+	if err != nil {
+		return err
+	}
+	if response.Due == nil || response.Due.ID != x.runID.id {
+		return errNoLongerDue
+	}
+	x.attempt = response.Due.Attempt
+	return nil
 }
 
 func (x *tickMode) notStarted(err error) error {
@@ -80,5 +124,14 @@ func (x *tickMode) abandon(locks heldLocks) {
 
 func (x *tickMode) finish(locks heldLocks, result child.Result) error {
 	go discard(locks.lease)
+	x.stopReason = result.StopReason
 	return x.idMode.finish(locks, result)
+}
+
+// describe words the end of a run as the client libraries do.
+func (x *tickMode) describe(event string) string {
+	if x.attempt == 0 {
+		return fmt.Sprintf("%s %s", x.runID, event)
+	}
+	return fmt.Sprintf("%s %s (attempt %d of %d)", x.runID, event, x.attempt, *x.Attempts)
 }
