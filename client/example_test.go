@@ -92,7 +92,7 @@ func ExampleClient_Schedule() {
 		shutDown()
 		fmt.Println("finishing; the context's error is", ctx.Err())
 		return nil
-	})
+	}, client.Attempts(3))
 	if err != nil {
 		log.Fatal(err)
 	}

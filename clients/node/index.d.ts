@@ -46,6 +46,13 @@ export interface OnceOptions extends WaitOptions {
 export interface ScheduleOptions extends LeadOptions {
   /** Stops the schedule: no new run starts. It does not abort the signal of a run in progress. */
   signal?: AbortSignal;
+  /**
+   * Starts a tick at most this often (1 to 10) in all processes together, counting crashes.
+   * Without it, each process tries a tick once, and again after each restart.
+   */
+  attempts?: number;
+  /** The least time between the starts of the first two attempts. It then doubles. Default: 10 seconds. */
+  retryDelayMs?: number;
   /** Drops a tick that cannot start within this time. At least 1 second. */
   maxDelayMs?: number;
 }

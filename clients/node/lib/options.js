@@ -11,7 +11,7 @@ const ALLOWED = {
   lead: LEAD,
   lock: [...LEAD, 'waitMs', 'limit', 'shared'],
   once: [...LEAD, 'waitMs', 'keepMs'],
-  schedule: [...LEAD, 'maxDelayMs'],
+  schedule: [...LEAD, 'attempts', 'retryDelayMs', 'maxDelayMs'],
 };
 
 const MIN_KEEP_MS = 1000;

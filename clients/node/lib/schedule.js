@@ -9,10 +9,12 @@ const { RECORD_PAUSE_MS } = require('./grant');
 const { duration } = require('./options');
 const { outagesOf } = require('./outage');
 const { Ticks } = require('./ticks');
-const { CAMPAIGN_PAUSE_MS, backoff, now, onAbort, pendingInput, sleep, throwIfAborted } = require('./time');
+const { CAMPAIGN_PAUSE_MS, backoff, now, onAbort, pendingInput, sleep } = require('./time');
 const { checkResult, checkScheduled } = require('./work');
 
 const LAST_SUCCESS_TIMEOUT_MS = 5 * 1000;
+/** How long work keeps its tick after maxHoldMs, in order to stop. */
+const STOP_TIME_MS = 5 * 1000;
 const WAIT_OVER_CODES = ['held', 'wait_timeout', 'queued'];
 
 /** @typedef {import('./grant').Grant} Grant */
@@ -35,6 +37,8 @@ class Schedule {
     this.ticks = new Ticks(settings, key, cron, options);
     /** @type {Set<string>} the permanent errors since the last step that had none */
     this.logged = new Set();
+    /** The latest tick that has reached its maximum hold in this process. */
+    this.tooLong = '';
   }
 
   /** Resolves after a stop. It rejects only with a permanent error that precedes the first successful response. */
@@ -78,31 +82,54 @@ class Schedule {
       return 0;
     } catch (error) {
       if (!(error instanceof LockLostError)) throw error;
-      this.ticks.warn(`the tick ${tick.id} may run again: ${error.message}`);
+      this.noteLoss(tick, error);
       return CAMPAIGN_PAUSE_MS;
     }
   }
 
+  /**
+   * Lets work that is too slow repeat only once. With attempts, the sidecar decides.
+   * @param {Tick} tick
+   * @param {LockLostError} loss
+   */
+  noteLoss(tick, { reason }) {
+    if (this.options.attempts || reason !== 'max_hold') return;
+    if (this.tooLong === tick.id) this.ticks.finish(tick);
+    this.tooLong = tick.id;
+  }
+
+  /**
+   * Words an event as the other clients do.
+   * @param {Tick} tick
+   * @param {string} event
+   * @param {string} [cause]
+   */
+  warn({ id, attempt }, event, cause) {
+    const count = attempt ? ` (attempt ${attempt} of ${this.options.attempts})` : '';
+    this.ticks.warn(`the tick ${id} ${event}${count}${cause ? `: ${cause}` : ''}`);
+  }
+
   /** @param {Tick} tick */
   async handle(tick) {
-    const { maxHoldMs, note } = this.options;
+    const { attempts, maxHoldMs, note } = this.options;
     const tickGrant = await this.acquire(tick, { maxHoldMs: 0, note: note || tick.note });
     if (!tickGrant) {
-      this.ticks.after = tick.id; // the tick is done, or another replica has it
+      this.ticks.finish(tick); // the tick is done, or another replica has it
       return;
     }
 
     let keyGrant;
     try {
+      // During the retry delay, this saves each standby an acquisition.
+      if (attempts && !(await this.ticks.hasAttempt(tick))) return;
+
       keyGrant = await this.acquire(tick, { maxHoldMs, note: note || `run ${tick.id}` }, tickGrant);
-      if (!keyGrant) {
-        this.ticks.warn(`the tick ${tick.id} is dropped, because another run still holds the key`);
-      } else if (!(await this.isStillDue(tick))) {
-        return;
-      } else if (await this.succeeds(tick, tickGrant, keyGrant)) {
-        await this.record(tick, tickGrant, keyGrant);
+      if (keyGrant) {
+        await this.runIfStillDue(tick, tickGrant, keyGrant);
+      } else {
+        this.warn(tick, 'is dropped, because another run still holds the key');
+        this.ticks.finish(tick);
       }
-      this.ticks.after = tick.id;
     } finally {
       if (keyGrant) await keyGrant.release().catch(() => {}); // a loss no longer matters
       await tickGrant.release().catch(() => {});
@@ -134,37 +161,55 @@ class Schedule {
   }
 
   /**
-   * The process may have been paused, or the clock may have stepped, since the tick became due.
-   * @param {Tick} tick
+   * @param {Tick} due
+   * @param {Grant} tickGrant
+   * @param {Grant} keyGrant
    */
-  async isStillDue(tick) {
-    const current = await this.ticks.ask();
-    return typeof current !== 'number' && current.id === tick.id;
+  async runIfStillDue(due, tickGrant, keyGrant) {
+    // Work that hangs must not keep its tick. It can block the event loop, so the sidecar ends
+    // that lock. An earlier limit would include the wait for the key.
+    const { max_hold_ms } = keyGrant.message;
+    if (max_hold_ms) await tickGrant.endWithin(max_hold_ms + STOP_TIME_MS);
+
+    throwIfLost(keyGrant, tickGrant);
+    const tick = await this.ticks.confirm(due);
+    if (!tick) return;
+
+    // The loss is logged at once, because the work may never return.
+    const { signal } = keyGrant.stop;
+    const ignoreLoss = onAbort(signal, () => this.warn(tick, 'has lost its lock', Object(signal.reason).message));
+    const succeeded = await this.succeeds(tick, tickGrant, keyGrant).finally(() => {
+      ignoreLoss();
+      keyGrant.resign();
+    });
+
+    if (succeeded || !this.options.attempts) this.ticks.finish(tick);
+    if (succeeded) await this.record(tick, tickGrant, keyGrant);
   }
 
   /**
-   * Calls the work. Only after a loss, which it throws, may this process try the tick again.
+   * Calls the work, and throws a loss.
    * @param {Tick} tick
    * @param {Grant} tickGrant
    * @param {Grant} keyGrant
    */
   async succeeds(tick, tickGrant, keyGrant) {
     const { work } = this;
-    throwIfAborted(this.options.signal);
-    throwIfLost(tickGrant, keyGrant);
+    throwIfLost(keyGrant, tickGrant);
 
     let failure;
     try {
       checkResult(await work(keyGrant.toLock(tickGrant), new Date(tick.id)));
       if (keyGrant.released) failure = 'the work has released the lock';
     } catch (error) {
+      const { aborted, reason } = keyGrant.stop.signal;
+      if (aborted && (error === reason || Object(error).cause === reason)) throwIfLost(keyGrant, tickGrant);
       failure = inspect(error);
     }
-    keyGrant.resign();
+    if (failure) this.warn(tick, 'has failed', failure);
 
     await pendingInput(); // the work may have blocked the event loop
-    throwIfLost(tickGrant, keyGrant);
-    if (failure) this.ticks.warn(`the tick ${tick.id} has failed: ${failure}`);
+    throwIfLost(keyGrant, tickGrant);
     return !failure;
   }
 
@@ -177,15 +222,14 @@ class Schedule {
     try {
       await tickGrant.release({ keepMs: tick.keepMs });
     } catch (error) {
-      if (error instanceof LockLostError) throw error;
-      this.ticks.warn(`the tick ${tick.id} may run again: ${Object(error).message}`);
+      this.warn(tick, 'has succeeded, but is not recorded, so it may run again', Object(error).message);
       return;
     }
 
     try {
       await this.recordLastSuccess(tick, keyGrant.message.fencing_token);
     } catch (error) {
-      this.ticks.warn(`the tick ${tick.id} is done, but was not recorded as the last success: ${Object(error).message}`);
+      this.warn(tick, 'has succeeded, but is not recorded as the last success', Object(error).message);
     }
   }
 

@@ -1,6 +1,6 @@
 'use strict';
 
-const { UnavailableError, codeOf } = require('./errors');
+const { LockError, UnavailableError } = require('./errors');
 const { call } = require('./exchange');
 const { checkString, duration } = require('./options');
 const { outagesOf, warn } = require('./outage');
@@ -8,6 +8,7 @@ const { now, onAbort, throwIfAborted } = require('./time');
 
 const RESPONSE_TIMEOUT_MS = 15 * 1000;
 const MAX_REQUESTS = 8;
+const MAX_SLEEP_MS = 60 * 1000;
 
 /**
  * @typedef {object} Tick
@@ -15,6 +16,7 @@ const MAX_REQUESTS = 8;
  * @property {string} note
  * @property {number} waitUntil the end of the wait for both locks
  * @property {number} keepMs
+ * @property {number} [attempt] is set if the sidecar has recorded one
  */
 
 /** Schedules wake at the same moments, and would each open a connection to the sidecar. */
@@ -75,12 +77,14 @@ class Ticks {
    * @param {string} cron
    * @param {import('..').ScheduleOptions} options
    */
-  constructor(settings, key, cron, { signal, maxDelayMs, ttlMs, maxHoldMs, note }) {
+  constructor(settings, key, cron, { signal, attempts, retryDelayMs, maxDelayMs, ttlMs, maxHoldMs, note }) {
     this.settings = settings;
     this.key = checkString('key', key);
     this.signal = signal;
     this.params = {
       cron: checkString('cron', cron),
+      attempts,
+      retry_delay: duration(retryDelayMs),
       max_delay: duration(maxDelayMs),
       ttl: duration(ttlMs),
       max_hold: duration(maxHoldMs),
@@ -91,6 +95,7 @@ class Ticks {
      * @type {string | undefined}
      */
     this.after = undefined;
+    this.finished = '';
     this.hasFailed = false;
     this.limit = limitsByUrl.get(settings.url) || new RequestLimit();
     limitsByUrl.set(settings.url, this.limit);
@@ -101,30 +106,87 @@ class Ticks {
    * @returns {Promise<Tick | number>}
    */
   async ask() {
-    const { after, due, sleep_ms, dropped } = Object(await this.limit.run(this.signal, () => this.get()));
+    const tick = await this.get();
+    if (typeof tick === 'number' || tick.id !== this.finished) return tick;
+
+    this.finish(tick); // with attempts, a success stays due if its record is missing
+    return Math.min(tick.waitUntil - now(), MAX_SLEEP_MS);
+  }
+
+  /**
+   * Tells the holder of the tick's lock whether an attempt may start now.
+   * @param {Tick} tick
+   */
+  async hasAttempt(tick) {
+    return Boolean(sameTick(await this.get(tick.id), tick));
+  }
+
+  /**
+   * Returns the tick if it is still due: the process may have been paused, or the clock may have
+   * stepped. With attempts, the request records one, which a stop must not waste.
+   * @param {Tick} tick
+   */
+  async confirm(tick) {
+    throwIfAborted(this.signal);
+    if (this.params.attempts) return sameTick(this.parse(await this.send('POST', tick.id)), tick);
+
+    const current = await this.get();
+    throwIfAborted(this.signal);
+    return sameTick(current, tick);
+  }
+
+  /**
+   * Keeps this process from trying the tick again.
+   * @param {Tick} tick
+   */
+  finish({ id }) {
+    this.after = id;
+    this.finished = id;
+  }
+
+  /** @param {string} [heldTick] */
+  async get(heldTick) {
+    return this.parse(await this.limit.run(this.signal, () => this.send('GET', heldTick, this.signal)));
+  }
+
+  /**
+   * @param {unknown} response
+   * @returns {Tick | number}
+   */
+  parse(response) {
+    const { after, due, sleep_ms, dropped } = Object(response);
     if (typeof after !== 'string' || !(due || sleep_ms > 0)) {
       throw new UnavailableError({ title: `invalid response from ${this.settings.url}`, detail: 'check that it is a sidecar' });
     }
 
     this.after = after;
     if (dropped) this.warn(dropped);
-    return due ? { id: due.id, note: due.note, waitUntil: now() + due.wait_ms, keepMs: due.keep_ms } : sleep_ms;
+    return due ? { id: due.id, note: due.note, waitUntil: now() + due.wait_ms, keepMs: due.keep_ms, attempt: due.attempt } : sleep_ms;
   }
 
-  /** The sidecar can respond without its store, so a response ends only an outage that this request has met. */
-  async get() {
-    const { settings, key, signal } = this;
-    const params = { ...this.params, after: this.after };
+  /**
+   * The sidecar can respond without its store, so a response ends only an outage that this request has met.
+   * @param {'GET' | 'POST'} method
+   * @param {string} [heldTick]
+   * @param {AbortSignal} [signal]
+   */
+  async send(method, heldTick, signal) {
+    const { settings, key } = this;
+    const params = { ...this.params, after: this.after, tick: heldTick };
     try {
-      const response = await call(settings, { method: 'GET', route: 'schedules', key, params, timeoutMs: RESPONSE_TIMEOUT_MS, signal });
+      const response = await call(settings, { method, route: 'schedules', key, params, timeoutMs: RESPONSE_TIMEOUT_MS, signal });
       if (this.hasFailed) outagesOf(settings).succeeded();
       this.hasFailed = false;
       return response;
     } catch (error) {
       this.hasFailed = true;
-      if (codeOf(error) !== 'not_found') throw error;
-      const title = `the sidecar at ${settings.url} is older than 0.7.0`;
-      throw new UnavailableError({ status: 404, code: 'not_found', title, detail: 'upgrade it to use schedule' });
+      if (!(error instanceof LockError)) throw error;
+
+      // Version 0.7.0 has no code for an unknown parameter.
+      const { status, code } = error;
+      if (code !== 'not_found' && !String(error.detail).startsWith('unknown parameter')) throw error;
+      const detail = 'schedule needs version 0.7.0, and 0.8.0 with attempts; upgrade it';
+      throw new UnavailableError({ status, code, title: `the sidecar at ${settings.url} is too old`, detail });
     }
   }
 
@@ -132,6 +194,14 @@ class Ticks {
   warn(message) {
     warn(`schedule ${JSON.stringify(this.key)}: ${message}`);
   }
+}
+
+/**
+ * @param {Tick | number} current
+ * @param {Tick} tick
+ */
+function sameTick(current, tick) {
+  return typeof current !== 'number' && current.id === tick.id ? current : undefined;
 }
 
 module.exports = { Ticks };

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from datetime import datetime
 
-from ._errors import lock_lost
+from ._errors import LockLost, lock_lost
 from ._grant import Grant
 from ._lock import AsyncLock, Lock
 from ._nesting import Caller
@@ -17,7 +17,9 @@ from ._work import awaitable, check_succeeded, not_deferred
 class Run:
     """The grants of KEY@ID and KEY. The work sees the latter, and loses it with either."""
 
-    def __init__(self, url: str, request: Request, tick_grant: Grant, key_grant: Grant) -> None:
+    def __init__(
+        self, url: str, request: Request, tick_grant: Grant, key_grant: Grant, log_loss: Callable[[LockLost], None]
+    ) -> None:
         self.key = key_grant.key
         self.fencing_token = key_grant.fencing_token
         self.observed = False  # is not read: a run that has lost a lock is never recorded
@@ -26,6 +28,8 @@ class Run:
         self._tick_grant = tick_grant
         self._key_grant = key_grant
         self._on_loss: Callable[[], None] = lambda: None
+        self._log_loss = log_loss
+        self._loss_logged = threading.Lock()  # is never released
         self._ended = False
 
     @property
@@ -34,15 +38,26 @@ class Run:
 
     def watch(self, on_loss: Callable[[], None]) -> None:
         self._on_loss = on_loss
-        self._tick_grant.watch(on_loss)
-        self._key_grant.watch(on_loss)
+        self._tick_grant.watch(lambda: self._lose(self._tick_grant))
+        self._key_grant.watch(lambda: self._lose(self._key_grant))
+
+    def _lose(self, grant: Grant) -> None:
+        """Logs the loss at once, because the work may never return."""
+        self._on_loss()
+        if not self._ended:
+            self._report(grant)
+
+    def _report(self, grant: Grant) -> None:
+        if self._loss_logged.acquire(blocking=False):
+            self._log_loss(lock_lost(grant.key, grant.loss))
 
     def held(self) -> bool:
         return self._tick_grant.held() and self._key_grant.held() and not self._ended
 
     def raise_if_lost(self) -> None:
-        for grant in (self._tick_grant, self._key_grant):
+        for grant in (self._key_grant, self._tick_grant):
             if not grant.held():
+                self._report(grant)
                 raise lock_lost(grant.key, grant.loss)
 
     def __enter__(self) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
+from functools import partial
 
 from ._acquire import WAIT_OVER_CODES, acquire
 from ._clock import now
@@ -14,10 +15,11 @@ from ._retry import CAMPAIGN_PAUSE, Backoff
 from ._run import Run
 from ._runtime import uncancelable
 from ._stop import Interruptible, Stop, delaying_exit
-from ._ticks import Tick, Ticks
+from ._ticks import Tick, Ticks, same_tick
 from ._transport import Transport, escape
 
 LAST_SUCCESS_TIMEOUT = 5.0
+STOP_TIME = 5.0  # how long work keeps its tick after max_hold, in order to stop
 
 
 @contextmanager
@@ -40,6 +42,8 @@ class Schedule:
         cron: str,
         work: Callable[[Run, datetime], Awaitable[None]],
         *,
+        attempts: int | None,
+        retry_delay: Duration | None,
         max_delay: Duration | None,
         ttl: Duration | None,
         max_hold: Duration | None,
@@ -54,7 +58,10 @@ class Schedule:
         self._ttl = ttl
         self._max_hold = max_hold
         self._note = note
-        self._ticks = Ticks(transport, stop, key, cron, note, max_delay=max_delay, ttl=ttl, max_hold=max_hold)
+        self._attempts = attempts
+        durations = {"retry_delay": retry_delay, "max_delay": max_delay, "ttl": ttl, "max_hold": max_hold}
+        self._ticks = Ticks(transport, stop, key, cron, note, attempts, **durations)
+        self._too_long = ""  # the latest tick that has reached max_hold in this process
         self._ask_has_failed = False
         self._logged: set[tuple[int, str]] = set()  # the permanent errors since the last step that had none
 
@@ -93,9 +100,26 @@ class Schedule:
             with delaying_exit(self._runtime), ExitStack() as connections:
                 await self._handle(tick, connections)
         except LockLost as loss:
-            log.warning("locksidecar: schedule %r: the tick %s may run again: %s", self._key, tick.id, loss)
+            self._note_loss(tick, loss)
             return CAMPAIGN_PAUSE
         return 0
+
+    def _note_loss(self, tick: Tick, loss: LockLost) -> None:
+        """Lets work that is too slow repeat only once. With attempts, the sidecar decides."""
+        if self._attempts or loss.cause != "max_hold":
+            return
+        if self._too_long == tick.id:
+            self._ticks.finish(tick)
+        self._too_long = tick.id
+
+    def _describe(self, tick: Tick, event: str) -> str:
+        """Words an event as the other clients do."""
+        attempt = f" (attempt {tick.attempt} of {self._attempts})" if tick.attempt else ""
+        return f"the tick {tick.id} {event}{attempt}"
+
+    def _warn(self, tick: Tick, event: str, cause: Error | None = None) -> None:
+        detail = "" if cause is None else f": {cause}"
+        log.warning("locksidecar: schedule %r: %s%s", self._key, self._describe(tick, event), detail)
 
     async def _ask(self) -> Tick | float:
         """The sidecar can respond without its store, so a response ends only an outage that this request has met."""
@@ -114,10 +138,15 @@ class Schedule:
         request = Request(self._key, ttl=self._ttl, max_hold=0, note=self._note or tick.note).once(tick.id, tick.keep)
         tick_grant = await self._acquire(request, tick, self._stop.is_set)
         if tick_grant is None:  # the tick is done, or another replica has it
-            self._ticks.after = tick.id
+            self._ticks.finish(tick)
             return
         connections.callback(tick_grant.disconnect)
         tick_grant.watch(lambda: None)
+
+        # During the retry delay, this saves each standby an acquisition.
+        if self._attempts and not await self._ticks.has_attempt(tick):
+            await release(tick_grant)
+            return
 
         key_request = Request(self._key, ttl=self._ttl, max_hold=self._max_hold, note=self._note or "run " + tick.id)
         has_tick = tick_grant.held
@@ -127,23 +156,26 @@ class Schedule:
             await tick_grant.release("")  # raises LockLost if that has ended the wait
             raise
         if key_grant is None:
-            log.warning(
-                "locksidecar: schedule %r: the tick %s is dropped, because another run still holds the key",
-                self._key,
-                tick.id,
-            )
-            self._ticks.after = tick.id
+            self._warn(tick, "is dropped, because another run still holds the key")
+            self._ticks.finish(tick)
             await release(tick_grant)
             return
         connections.callback(key_grant.disconnect)
         key_grant.watch(lambda: None)
 
-        run = Run(self._transport.url, key_request, tick_grant, key_grant)
-        if await self._is_still_due(tick) and await self._succeeds(run, tick):
-            await uncancelable(self._runtime, self._record(tick, tick_grant, request.on_success, key_grant))
-        else:
-            await release(key_grant)
-            await release(tick_grant)
+        # Work that hangs must not keep its tick. It can block the event loop, so the sidecar ends
+        # that lock. An earlier limit would include the wait for the key.
+        if key_grant.max_hold:
+            await tick_grant.end_within(key_grant.max_hold + STOP_TIME)
+
+        if key_grant.held() and tick_grant.held() and (confirmed := await self._confirm(tick)):
+            log_loss = partial(self._warn, confirmed, "has lost its lock")
+            run = Run(self._transport.url, key_request, tick_grant, key_grant, log_loss)
+            if await self._succeeds(run, confirmed):
+                await uncancelable(self._runtime, self._record(confirmed, tick_grant, request.on_success, key_grant))
+                return
+        await release(key_grant)
+        await release(tick_grant)
 
     async def _acquire(self, request: Request, tick: Tick, interrupted: Callable[[], bool]) -> Grant | None:
         """Returns None if the tick is done, or the lock was held until the wait was over."""
@@ -156,34 +188,36 @@ class Schedule:
                 raise
             return None
 
-    async def _is_still_due(self, tick: Tick) -> bool:
+    async def _confirm(self, tick: Tick) -> Tick | None:
         """The process may have been paused, or the clock may have stepped, since the tick became due."""
+        if self._attempts:  # a later stop must not waste the attempt
+            return None if self._stop.is_set() else await self._ticks.start_attempt(tick)
+
         current = await self._ask()
-        return isinstance(current, Tick) and current.id == tick.id and not self._stop.is_set()
+        return None if self._stop.is_set() else same_tick(current, tick)
 
     async def _succeeds(self, run: Run, tick: Tick) -> bool:
-        """Calls the work. Only after a loss, which it raises, may this process try the tick again."""
+        """Calls the work, and raises a loss."""
         run.raise_if_lost()
         try:
             await self._work(run, tick.time)
-        except Exception:
+        except Exception as error:
+            log.exception("locksidecar: schedule %r: %s: %r", self._key, self._describe(tick, "has failed"), error)
             run.raise_if_lost()
-            log.exception("locksidecar: schedule %r: the tick %s has failed", self._key, tick.id)
-            self._ticks.after = tick.id
+            if not self._attempts:
+                self._ticks.finish(tick)
             return False
         run.raise_if_lost()
         return True
 
     async def _record(self, tick: Tick, tick_grant: Grant, on_success: str, key_grant: Grant) -> None:
+        self._ticks.finish(tick)
         try:
             await tick_grant.release(on_success)
-        except LockLost:
-            raise
         except Error as error:
-            log.warning("locksidecar: schedule %r: the tick %s may run again: %s", self._key, tick.id, error)
+            self._warn(tick, "has succeeded, but is not recorded, so it may run again", error)
         else:
             await self._record_last_success(tick, key_grant.fencing_token)
-        self._ticks.after = tick.id
         await release(key_grant)
 
     async def _record_last_success(self, tick: Tick, fencing_token: int) -> None:
@@ -196,12 +230,7 @@ class Schedule:
                 return
             except Error as error:
                 if not is_temporary(error) or now() >= give_up_at:
-                    log.warning(
-                        "locksidecar: schedule %r: the tick %s is done, but was not recorded as the last success: %s",
-                        self._key,
-                        tick.id,
-                        error,
-                    )
+                    self._warn(tick, "has succeeded, but is not recorded as the last success", error)
                     return
             await self._runtime.sleep(RECORD_PAUSE)
 

@@ -19,6 +19,7 @@ from ._stop import Interruptible, Stop
 from ._transport import Transport, escape
 
 MAX_REQUESTS = 8
+MAX_SLEEP = 60.0
 STOP_CHECK_INTERVAL = 1.0  # while the requests of other schedules get no response
 
 
@@ -31,6 +32,8 @@ class Tick:
     """The end of the wait for both locks."""
 
     keep: float
+    attempt: int
+    """Is 0 unless the sidecar has recorded one."""
 
 
 class RequestLimit:
@@ -73,11 +76,13 @@ class Ticks:
         key: str,
         cron: str,
         note: str | None,
+        attempts: int | None,
         **durations: Duration | None,
     ) -> None:
         self.after = ""
         """Ticks up to this time are no longer wanted. It is empty until the first successful response."""
 
+        self._finished = ""
         self._transport = transport
         self._stop = stop
         self._key = key
@@ -85,6 +90,8 @@ class Ticks:
         for name, duration in durations.items():
             if duration is not None:
                 self._target += f"&{name}={format_duration(name, duration)}"
+        if attempts is not None:
+            self._target += f"&attempts={escape(str(attempts))}"
         if note:
             self._target += f"&note={escape(text('note', note))}"
 
@@ -93,7 +100,31 @@ class Ticks:
 
     async def ask(self) -> Tick | float:
         """Returns the tick that is due, or else the seconds to sleep."""
-        response = await self._get(self._target + (f"&after={escape(self.after)}" if self.after else ""))
+        tick = self._parse(await self._get(self._target + (f"&after={escape(self.after)}" if self.after else "")))
+        if isinstance(tick, Tick) and tick.id == self._finished:
+            self.finish(tick)  # with attempts, a success stays due if its record is missing
+            return min(max(tick.wait_until - now(), 0), MAX_SLEEP)
+        return tick
+
+    async def has_attempt(self, tick: Tick) -> bool:
+        """Tells the holder of the tick's lock whether an attempt may start now."""
+        return same_tick(self._parse(await self._get(self._target_as_holder(tick))), tick) is not None
+
+    async def start_attempt(self, tick: Tick) -> Tick | None:
+        """Returns the tick if the sidecar has recorded an attempt. A stop does not interrupt that."""
+        target = self._target_as_holder(tick)
+        response = await self._transport.call(self._stop.runtime, "POST", target, now() + RESPONSE_TIMEOUT)
+        return same_tick(self._parse(response), tick)
+
+    def finish(self, tick: Tick) -> None:
+        """Keeps this process from trying the tick again."""
+        self.after = tick.id
+        self._finished = tick.id
+
+    def _target_as_holder(self, tick: Tick) -> str:
+        return f"{self._target}&after={escape(self.after)}&tick={escape(tick.id)}"
+
+    def _parse(self, response: dict[str, Any]) -> Tick | float:
         result: Tick | float
         try:
             result = parse_tick(response["due"]) if "due" in response else float(response["sleep_ms"]) / 1000
@@ -111,11 +142,18 @@ class Ticks:
                 with Interruptible(self._stop.runtime, self._stop.is_set) as runtime:
                     return await self._transport.call(runtime, "GET", target, now() + RESPONSE_TIMEOUT)
         except Error as error:
-            if error.code == "not_found":
-                error.args = (f"the sidecar at {self._transport.url} is older than 0.7.0; upgrade it to use schedule",)
+            # Version 0.7.0 has no code for an unknown parameter.
+            if error.code == "not_found" or error.detail.startswith("unknown parameter"):
+                needs = "schedule needs version 0.7.0, and 0.8.0 with attempts"
+                error.args = (f"the sidecar at {self._transport.url} is too old: {needs}; upgrade it",)
             raise
 
 
+def same_tick(current: Tick | float, tick: Tick) -> Tick | None:
+    return current if isinstance(current, Tick) and current.id == tick.id else None
+
+
 def parse_tick(due: dict[str, Any]) -> Tick:
+    time = datetime.fromisoformat(due["id"])
     wait_until = now() + due["wait_ms"] / 1000
-    return Tick(due["id"], datetime.fromisoformat(due["id"]), due["note"], wait_until, due["keep_ms"] / 1000)
+    return Tick(due["id"], time, due["note"], wait_until, due["keep_ms"] / 1000, due.get("attempt", 0))

@@ -17,6 +17,8 @@ public final class LockOptions {
     Double maxHoldMs;
     Double keepMs;
     Double maxDelayMs;
+    Integer attempts;
+    Double retryDelayMs;
     String note;
     Integer limit;
     Boolean shared;
@@ -80,6 +82,28 @@ public final class LockOptions {
     return with(copy -> copy.maxDelayMs = millis("max_delay", maxDelay));
   }
 
+  /**
+   * Makes {@link Locks#schedule} start a tick at most this often, from 1 to 10, in all processes
+   * together. An exception, a crash and a lost lock each use one attempt. Without this option, each
+   * process tries a tick once, and again after each restart.
+   */
+  public LockOptions withAttempts(int attempts) {
+    return with(copy -> copy.attempts = attempts);
+  }
+
+  /**
+   * Sets the least time between the starts of the first two attempts, from 1 second to 24 hours. It
+   * then doubles. The default is 10 seconds.
+   */
+  public LockOptions withRetryDelay(Duration retryDelay) {
+    return with(copy -> copy.retryDelayMs = millis("retry_delay", retryDelay));
+  }
+
+  /** Returns null if attempts are not counted. */
+  Integer attempts() {
+    return values.attempts;
+  }
+
   double waitMs() {
     return values.waitMs;
   }
@@ -108,6 +132,8 @@ public final class LockOptions {
   /** Adds the parameters that the sidecar checks before the first tick. */
   Request addToSchedule(Request request) {
     return request
+        .with("attempts", values.attempts)
+        .withMillis("retry_delay", values.retryDelayMs)
         .withMillis("max_delay", values.maxDelayMs)
         .withMillis("ttl", values.ttlMs)
         .withMillis("max_hold", values.maxHoldMs)
@@ -135,6 +161,8 @@ public final class LockOptions {
     copy.maxHoldMs = values.maxHoldMs;
     copy.keepMs = values.keepMs;
     copy.maxDelayMs = values.maxDelayMs;
+    copy.attempts = values.attempts;
+    copy.retryDelayMs = values.retryDelayMs;
     copy.note = values.note;
     copy.limit = values.limit;
     copy.shared = values.shared;

@@ -73,15 +73,16 @@ public interface Locks {
    * even if the sidecar is unavailable.
    *
    * <p>A run has succeeded when the work returns, so the work must wait for any future and commit
-   * any transaction. If the work throws, the failure is logged and another process tries the tick.
-   * If the lock is lost, the work is interrupted and any process can try again. A crash after the
-   * last write repeats the run too, so the work must be idempotent.
+   * any transaction. If the work throws, the failure is logged. If the lock is lost, the work is
+   * interrupted. In both cases, and after a crash, the tick can run again, so the work must be
+   * idempotent.
    *
-   * <p>The options for the TTL, max_hold, the note and max_delay apply.
+   * <p>Set {@link LockOptions#withAttempts}. The options for the retry delay, max_delay, the TTL,
+   * max_hold and the note apply too.
    *
    * @param cron an expression such as {@code CRON_TZ=Europe/Berlin 0 3 * * *}, without seconds
    * @throws InvalidRequestException if the key, the expression or an option is invalid
-   * @throws UnavailableException if the sidecar denies access, or is older than 0.7.0
+   * @throws UnavailableException if the sidecar denies access, or is too old
    */
   default Schedule schedule(String key, String cron, LockOptions options, ScheduledWork work) {
     throw new UnsupportedOperationException(getClass().getName() + " does not implement schedule");

@@ -5,6 +5,8 @@ final class Release {
   private static final double TIMEOUT_MS = 5000;
   private static final double RECORD_TIMEOUT_MS = 60_000;
   private static final long RECORD_PAUSE_MS = 250;
+  private static final double EXTEND_TIMEOUT_MS = 15_000;
+  private static final double LONGEST_MAX_HOLD_MS = 3650 * 24 * 3600e3;
 
   /** Short, because the next run waits for the key meanwhile. */
   private static final double LAST_SUCCESS_TIMEOUT_MS = 5000;
@@ -33,14 +35,21 @@ final class Release {
     }
   }
 
+  /** Sets the maximum hold, counted from now. */
+  void endWithin(double ms) throws InterruptedException {
+    long heldForMs = check(TIMEOUT_MS).number("held_for_ms").orElse(0);
+    double maxHoldMs = Math.min(heldForMs + ms, LONGEST_MAX_HOLD_MS);
+    sidecar.call(request("PATCH").withMillis("max_hold", maxHoldMs), EXTEND_TIMEOUT_MS);
+  }
+
   /** Releases the lock without recording anything. */
   void send() throws InterruptedException {
-    call(request());
+    call(request("DELETE"));
   }
 
   /** Releases the lock and records the run as done. Null selects the default duration. */
   void recordSuccess(Double keepMs) throws InterruptedException {
-    Request request = request().with("done", true).withMillis("keep", keepMs);
+    Request request = request("DELETE").with("done", true).withMillis("keep", keepMs);
     double deadline = Background.now() + RECORD_TIMEOUT_MS;
     boolean responseMissed = false;
     while (true) {
@@ -83,8 +92,8 @@ final class Release {
     }
   }
 
-  private Request request() {
-    return new Request("DELETE", "locks", grant.string("key"))
+  private Request request(String method) {
+    return new Request(method, "locks", grant.string("key"))
         .with("owner", grant.string("owner"))
         .with("fencing_token", grant.number("fencing_token").orElse(0));
   }

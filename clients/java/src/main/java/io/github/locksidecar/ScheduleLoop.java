@@ -4,12 +4,16 @@ import static java.lang.System.Logger.Level.ERROR;
 import static java.lang.System.Logger.Level.WARNING;
 
 import java.util.Objects;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * Runs the ticks of one schedule. It uses the records of {@code exec --cron} in the same order:
  * the lock KEY@ID, the lock KEY, the done record and the last success.
  */
 final class ScheduleLoop {
+  /** How long work keeps its tick after max_hold, in order to stop. */
+  private static final double STOP_TIME_MS = 5000;
+
   private final Sidecar sidecar;
   private final String key;
   private final LockOptions options;
@@ -19,6 +23,7 @@ final class ScheduleLoop {
   private final Backoff backoff = new Backoff();
   private boolean pauseNext; // the previous round has failed, or has lost a lock
   private boolean inOutage;
+  private String tooLong; // the latest tick that has reached max_hold in this process
   private String loggedCode; // of the permanent error that is being retried
 
   ScheduleLoop(Sidecar sidecar, String key, String cron, LockOptions options, ScheduledWork work) {
@@ -98,19 +103,24 @@ final class ScheduleLoop {
   private void lockAndRun(Ticks.Due tick) throws InterruptedException {
     BoundLock tickLock = acquire(tick.id(), options.forTick(tick.note(), tick.remainingMs()));
     if (tickLock == null) {
-      ticks.pass(tick); // another replica has run it, or still does
+      ticks.finish(tick); // another replica has run it, or still does
       return;
     }
 
     BoundLock keyLock = null;
     try {
       tickLock.lost().thenRun(thread.interrupter());
+      if (countsAttempts() && !ticks.hasAttempt(tick)) {
+        return; // during the retry delay, this saves each standby an acquisition
+      }
+
       keyLock = acquire(null, options.forRun("run " + tick.id(), tick.remainingMs()));
       if (keyLock == null) {
-        warn(tick, "is dropped, because another run still holds the key");
-        ticks.pass(tick);
-      } else if (isStillDue(tick)) {
-        runWork(tick, keyLock, tickLock);
+        String event = "is dropped, because another run still holds the key";
+        sidecar.logger.log(WARNING, describe(tick, event));
+        ticks.finish(tick);
+      } else {
+        runIfStillDue(tick, keyLock, tickLock);
       }
     } finally {
       release(keyLock);
@@ -130,65 +140,115 @@ final class ScheduleLoop {
     }
   }
 
-  /** The process may have been paused since the tick was due. */
-  private boolean isStillDue(Ticks.Due tick) throws InterruptedException {
-    Ticks.Due current = ticks.ask().due();
-    return current != null && current.id().equals(tick.id());
+  private boolean countsAttempts() {
+    return options.attempts() != null;
+  }
+
+  private void runIfStillDue(Ticks.Due due, BoundLock keyLock, BoundLock tickLock)
+      throws InterruptedException {
+    // Work that hangs must not keep its tick. An earlier limit would include the wait for the key.
+    if (keyLock.maxHoldMs() > 0) {
+      tickLock.endWithin(keyLock.maxHoldMs() + STOP_TIME_MS);
+    }
+
+    Ticks.Due tick = keyLock.isHeld() && tickLock.isHeld() ? confirm(due) : null;
+    if (tick != null) {
+      runWork(tick, keyLock, tickLock);
+    }
+  }
+
+  /** Returns null unless the work may start. The process may have been paused meanwhile. */
+  private Ticks.Due confirm(Ticks.Due due) throws InterruptedException {
+    if (countsAttempts()) { // a later stop must not waste the attempt
+      return thread.beginWork() ? ticks.startAttempt(due) : null;
+    }
+
+    Ticks.Due tick = ticks.ask().confirming(due);
+    return tick != null && thread.beginWork() ? tick : null;
   }
 
   private void runWork(Ticks.Due tick, BoundLock keyLock, BoundLock tickLock) {
-    var lock = new RunLock(keyLock, tickLock, thread.interrupter());
-    if (!lock.isHeld() || !thread.beginWork()) {
-      pauseNext = true;
-      return;
-    }
+    // The loss is logged at once, because the work may never return.
+    var logsLoss = new AtomicBoolean(true);
+    Runnable logLoss = () -> {
+      String reason = lossReason(keyLock, tickLock);
+      if (logsLoss.getAndSet(false) && reason != null) {
+        warn(tick, "has lost its lock", new LockLostException(reason));
+      }
+    };
+    Runnable interrupt = thread.interrupter();
+    var lock = new RunLock(keyLock, tickLock, () -> {
+      interrupt.run();
+      logLoss.run();
+    });
 
-    Throwable failure = null;
-    try {
-      keyLock.attributeToThisThread();
-      work.run(lock, tick.time());
-    } catch (Exception | Error e) {
-      failure = e;
-    }
+    keyLock.attributeToThisThread();
+    final Throwable failure = lock.isHeld() ? callWork(lock, tick) : null;
     final boolean interrupted = thread.endWork();
     final boolean held = lock.isHeld();
+    final String loss = held ? null : lossReason(keyLock, tickLock);
+    logLoss.run();
 
-    if (thread.isCanceled()) {
+    if (loss != null || thread.isCanceled()) {
       if (failure != null && !(failure instanceof InterruptedException)) {
-        sidecar.logger.log(WARNING, describe(tick, "was canceled: " + failure), failure);
+        sidecar.logger.log(WARNING, describe(tick, "has failed") + ": " + failure, failure);
       }
-      return;
-    }
-    if (keyLock.wasLost() || tickLock.wasLost()) {
-      String reason = (keyLock.wasLost() ? keyLock : tickLock).lossReason();
-      Throwable cause = failure instanceof InterruptedException ? null : failure;
-      sidecar.logger.log(WARNING, describe(tick, "lost its lock (" + reason + ")"), cause);
-      pauseNext = true;
-      return;
-    }
-
-    ticks.pass(tick);
-    if (failure != null) {
-      sidecar.logger.log(ERROR, describe(tick, "failed: " + failure), failure);
+      noteLoss(tick, loss);
+    } else if (failure != null) {
+      fail(tick, failure.toString(), failure);
     } else if (interrupted || !held) {
-      String cause = interrupted ? "was interrupted" : "closed the lock";
-      sidecar.logger.log(ERROR, describe(tick, "failed: the work " + cause));
+      fail(tick, interrupted ? "the work was interrupted" : "the work closed the lock", null);
     } else {
       recordSuccess(tick, keyLock, tickLock);
     }
   }
 
+  /** Returns what the work has thrown, or null. */
+  private Throwable callWork(Lock lock, Ticks.Due tick) {
+    try {
+      work.run(lock, tick.time());
+      return null;
+    } catch (Exception | Error e) {
+      return e;
+    }
+  }
+
+  private static String lossReason(BoundLock keyLock, BoundLock tickLock) {
+    return (keyLock.wasLost() ? keyLock : tickLock).lossReason();
+  }
+
+  /** Lets work that is too slow repeat only once. With attempts, the sidecar decides. */
+  private void noteLoss(Ticks.Due tick, String reason) {
+    pauseNext = true;
+    if (countsAttempts() || !"max_hold".equals(reason)) {
+      return;
+    }
+    if (tick.id().equals(tooLong)) {
+      ticks.finish(tick);
+    }
+    tooLong = tick.id();
+  }
+
+  private void fail(Ticks.Due tick, String cause, Throwable thrown) {
+    sidecar.logger.log(ERROR, describe(tick, "has failed") + ": " + cause, thrown);
+    if (!countsAttempts()) {
+      ticks.finish(tick);
+    }
+  }
+
   private void recordSuccess(Ticks.Due tick, BoundLock keyLock, BoundLock tickLock) {
+    ticks.finish(tick);
     try {
       tickLock.closeAsDone(tick.keepMs());
     } catch (LockException e) {
-      warn(tick, "has succeeded, but may run again: " + e.getMessage());
+      warn(tick, "has succeeded, but is not recorded, so it may run again", e);
+      return;
     }
 
     try {
       keyLock.recordLastSuccess(tick.id(), tick.keepMs());
     } catch (LockException | InterruptedException e) {
-      warn(tick, "has succeeded, but was not recorded as the last success: " + e.getMessage());
+      warn(tick, "has succeeded, but is not recorded as the last success", e);
     }
   }
 
@@ -202,11 +262,16 @@ final class ScheduleLoop {
     }
   }
 
-  private void warn(Ticks.Due tick, String event) {
-    sidecar.logger.log(WARNING, describe(tick, event));
+  private void warn(Ticks.Due tick, String event, Exception cause) {
+    sidecar.logger.log(WARNING, describe(tick, event) + ": " + cause.getMessage());
   }
 
+  /** Words an event as the other clients do. */
   private String describe(Ticks.Due tick, String event) {
-    return "schedule \"" + key + "\": the tick " + tick.id() + " " + event;
+    String text = "schedule \"" + key + "\": the tick " + tick.id() + " " + event;
+    if (tick.attempt() == 0) {
+      return text;
+    }
+    return text + " (attempt " + tick.attempt() + " of " + options.attempts() + ")";
   }
 }

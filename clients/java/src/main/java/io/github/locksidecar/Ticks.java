@@ -9,22 +9,32 @@ import java.util.Objects;
 /** Asks the sidecar which tick of a schedule is due. Only the sidecar reads the wall clock. */
 final class Ticks {
   private static final double TIMEOUT_MS = 10_000;
+  private static final double MAX_SLEEP_MS = 60_000;
 
   private final Sidecar sidecar;
   private final String key;
   private final String cron;
   private final LockOptions options;
   private String after; // null until the first response
+  private String finished;
 
-  /** A tick that is due. The deadline is on the clock of Background.now. */
-  record Due(String id, Instant time, String note, double deadline, double keepMs) {
+  /**
+   * A tick that is due. The deadline is on the clock of Background.now. The attempt is 0 unless the
+   * sidecar has recorded one.
+   */
+  record Due(String id, Instant time, String note, double deadline, double keepMs, long attempt) {
     double remainingMs() {
       return Math.max(deadline - Background.now(), 0);
     }
   }
 
   /** The tick that is due, or else null and the time until the next request. */
-  record Next(Due due, long sleepMs) {}
+  record Next(Due due, long sleepMs) {
+    /** Returns null unless the same tick is due. */
+    Due confirming(Due tick) {
+      return due != null && due.id().equals(tick.id()) ? due : null;
+    }
+  }
 
   Ticks(Sidecar sidecar, String key, String cron, LockOptions options) {
     this.sidecar = sidecar;
@@ -39,12 +49,32 @@ final class Ticks {
   }
 
   /** Makes sure that this process is not offered the tick again. */
-  void pass(Due tick) {
+  void finish(Due tick) {
     after = tick.id();
+    finished = tick.id();
   }
 
   Next ask() throws InterruptedException {
-    Json response = call();
+    Next next = send("GET", null);
+    if (next.due() == null || !next.due().id().equals(finished)) {
+      return next;
+    }
+    finish(next.due()); // with attempts, a success stays due if its record is missing
+    return new Next(null, (long) Math.ceil(Math.min(next.due().remainingMs(), MAX_SLEEP_MS)));
+  }
+
+  /** Tells the holder of the tick's lock whether an attempt may start now. */
+  boolean hasAttempt(Due tick) throws InterruptedException {
+    return send("GET", tick.id()).confirming(tick) != null;
+  }
+
+  /** Returns null unless the sidecar has recorded an attempt. */
+  Due startAttempt(Due tick) throws InterruptedException {
+    return send("POST", tick.id()).confirming(tick);
+  }
+
+  private Next send(String method, String heldTick) throws InterruptedException {
+    Json response = call(new Request(method, "schedules", key).with("tick", heldTick));
     Due due = response.object("due").map(this::parse).orElse(null);
     long sleepMs = response.number("sleep_ms").orElse(0);
     if (response.string("after").isEmpty() || (due == null && sleepMs <= 0)) {
@@ -58,14 +88,15 @@ final class Ticks {
     return new Next(due, sleepMs);
   }
 
-  private Json call() throws InterruptedException {
-    Request request = new Request("GET", "schedules", key).with("cron", cron).with("after", after);
+  private Json call(Request request) throws InterruptedException {
+    request.with("cron", cron).with("after", after);
     try {
       return sidecar.call(options.addToSchedule(request), TIMEOUT_MS);
     } catch (LockException e) {
-      if (e.status() == 404 && e.code().equals("not_found")) {
-        String title = "the sidecar at " + sidecar.endpoint.url + " has no schedules";
-        String detail = "it is older than version 0.7.0; upgrade it";
+      // Version 0.7.0 has no code for an unknown parameter.
+      if (e.code().equals("not_found") || e.detail().startsWith("unknown parameter")) {
+        String title = "the sidecar at " + sidecar.endpoint.url + " is too old";
+        String detail = "schedule needs version 0.7.0, and 0.8.0 with attempts; upgrade it";
         throw new UnavailableException(new Problem(e.status(), e.code(), title, detail));
       }
       throw e;
@@ -76,8 +107,9 @@ final class Ticks {
     String id = due.string("id");
     double deadline = Background.now() + due.number("wait_ms").orElse(0);
     long keepMs = due.number("keep_ms").orElseThrow(this::malformed);
+    long attempt = due.number("attempt").orElse(0);
     try {
-      return new Due(id, Instant.parse(id), due.string("note"), deadline, keepMs);
+      return new Due(id, Instant.parse(id), due.string("note"), deadline, keepMs, attempt);
     } catch (DateTimeParseException e) {
       throw malformed();
     }
