@@ -34,8 +34,17 @@ groups:
           summary: A lock of {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} reached its max_hold limit
           description: The application is stuck, or max_hold is too short for its work.
       # The maximum is that of the replica that knows most, such as the one that is running the tick.
+      # Each run interrupts the first clause. The second continues through such runs once two of them
+      # have interrupted it, as in a crash loop. One late run that succeeds does not match it.
       - alert: LocksidecarScheduleOverdue
-        expr: time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds) > 900
+        expr: |
+          time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds) > 900
+          or
+          (
+            max_over_time((time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds))[5m:15s]) > 900
+            and
+            changes((time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds) > bool 900)[15m:15s]) > 2
+          )
         for: 5m
         labels:
           severity: warning
