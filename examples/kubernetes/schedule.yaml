@@ -1,5 +1,6 @@
 # A scheduled task in a Deployment: one of the three replicas runs each tick. If the run
-# fails or its pod dies, another replica runs that tick, so the task must be idempotent.
+# fails or its pod dies, that tick starts again, up to five times in all, so
+# the task must be idempotent.
 # In a rolling update, a run in progress gets SIGTERM. It can finish, or exit with an error.
 apiVersion: apps/v1
 kind: Deployment
@@ -20,6 +21,6 @@ spec:
       containers:
         - name: app
           image: curlimages/curl:8.17.0 # replace with your image
-          command: [/opt/locksidecar/locksidecar, schedule, report, "*/10 * * * *", --]
+          command: [/opt/locksidecar/locksidecar, schedule, --attempts=5, report, "*/10 * * * *", --]
           args: [sh, -c, 'echo "reporting for $LOCK_RUN_ID with fencing token $LOCK_FENCING_TOKEN"']
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
