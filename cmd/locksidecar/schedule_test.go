@@ -64,6 +64,18 @@ func TestScheduleExportsItsPendingTickAndExitsSilently(t *testing.T) {
 	wantSilence(t, p.WantExit(0))
 }
 
+func TestAttemptDoesNotLookLikeASuccess(t *testing.T) {
+	t.Parallel()
+	c, sidecar := throughSidecar(t, redistest.Start(t).Addr())
+	const tick = "2019-12-20T00:00:00Z"
+	sidecar.Call("POST", "/last-success/k?fencing_token=1&id=2000-01-01T00:00:00Z")
+	c.asSchedule().start("--attempts=1", "k", "@every 438000h", "--", "false").Await("is dropped")
+
+	sidecar.cli().want(0, "ls --done", "k@"+tick+"@attempt-1  started", "attempt 1 of 1")
+	sidecar.cli().want(exitFailure, "status k@"+tick+" --id attempt-1", "an attempt of a schedule")
+	sidecar.cli().want(exitFailure, "status k@"+tick, "an attempt of a schedule")
+}
+
 func TestScheduleRejectsInvalidInput(t *testing.T) {
 	t.Parallel()
 	c, _ := throughSidecar(t, redistest.Start(t).Addr())

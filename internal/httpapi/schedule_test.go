@@ -28,14 +28,21 @@ func TestScheduleThatCannotRunIsRefused(t *testing.T) {
 			"GET /schedules/report?cron=" + strings.Repeat("1,", 300):      "longer than 512 bytes",
 			"GET /schedules/" + strings.Repeat("k", 500) + "?cron=@hourly": "the key cannot have runs",
 
-			ask + "&after=yesterday": `"parameter":"after"`,
-			ask + "&max_delay=0":     `"parameter":"max_delay"`,
-			ask + "&ttl=2d":          `"code":"invalid_ttl"`,
-			ask + "&max_hold=soon":   `"code":"invalid_max_hold"`,
-			ask + "&note=a%0Ab":      `"code":"invalid_note"`,
+			ask + "&after=yesterday":          `"parameter":"after"`,
+			ask + "&max_delay=0":              `"parameter":"max_delay"`,
+			ask + "&attempts=0":               "attempts must be an integer from 1 to 10",
+			ask + "&attempts=11":              "attempts must be an integer from 1 to 10",
+			ask + "&retry_delay=1s":           "retry_delay requires attempts",
+			ask + "&attempts=2&retry_delay=0": `"parameter":"retry_delay"`,
+			ask + "&ttl=2d":                   `"code":"invalid_ttl"`,
+			ask + "&max_hold=soon":            `"code":"invalid_max_hold"`,
+			ask + "&note=a%0Ab":               `"code":"invalid_note"`,
 		} {
 			expect(t, local, request, 400, want)
 		}
+
+		expect(t, local, "POST /schedules/report?cron=@daily&attempts=1", 400, "tick is required")
+		expect(t, local, "GET /schedules/"+strings.Repeat("k", 485)+"?cron=@daily&attempts=1", 400, "too long for the records of attempts")
 
 		local.MaxWait = 0
 		expect(t, local, ask, 400, "LOCKSIDECAR_MAX_WAIT disables waiting")

@@ -3,6 +3,7 @@ package schedule
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -31,6 +32,7 @@ type cluster struct {
 	t      *testing.T
 	now    clock.Func
 	server *memory.Server
+	pods   int
 	down   atomic.Bool // the reads of trackers fail
 }
 
@@ -44,13 +46,16 @@ func newCluster(t *testing.T) *cluster {
 type sidecar struct {
 	*locker.Locker
 	cluster *cluster
+	name    string
 	tracker *Tracker
 	offset  time.Duration // of its wall clock
 	reads   int
 }
 
 func (c *cluster) newSidecar() *sidecar {
-	s := &sidecar{Locker: locker.New(lockertest.Config(c.now), c.server.Store("web")), cluster: c}
+	c.pods++
+	name := fmt.Sprint("web-", c.pods)
+	s := &sidecar{name: name, Locker: locker.New(lockertest.Config(c.now), c.server.Store(name)), cluster: c}
 	s.restart()
 	return s
 }
@@ -58,6 +63,7 @@ func (c *cluster) newSidecar() *sidecar {
 func (s *sidecar) restart() {
 	s.tracker = NewTracker(Config{
 		Locks:       s,
+		Holder:      s.name,
 		ResumeStore: func(context.Context) { s.reads++ },
 		Now:         func() time.Time { return time.Now().Add(s.offset) },
 		Log:         slog.New(slog.DiscardHandler),
@@ -83,8 +89,27 @@ func (s *sidecar) newClient(expression string) *client {
 	return &client{sidecar: s, query: Query{Key: job, Cron: parsed}}
 }
 
+func (c *client) withAttempts(limit int) *client {
+	c.query.Attempts = limit
+	c.query.RetryDelay = 10 * time.Second
+	return c
+}
+
 func (c *client) ask() (api.Schedule, error) {
-	response, err := c.tracker.Check(c.cluster.t.Context(), c.query)
+	return c.follow(c.tracker.Check(c.cluster.t.Context(), c.query))
+}
+
+// confirm is the request of a client that holds both locks.
+func (c *client) confirm(tick time.Time) (api.Schedule, error) {
+	if c.query.Attempts == 0 {
+		return c.ask()
+	}
+	query := c.query
+	query.HeldTick = tick
+	return c.follow(c.tracker.StartAttempt(c.cluster.t.Context(), query, time.Minute))
+}
+
+func (c *client) follow(response api.Schedule, err error) (api.Schedule, error) {
 	if err == nil {
 		c.query.After = parseTime(response.After)
 	}

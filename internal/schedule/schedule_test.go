@@ -108,9 +108,9 @@ func TestTickArrivesWhileTheStoreIsRead(t *testing.T) {
 	r := request{Query: Query{Key: job, Cron: expression}, at: next.Add(-time.Millisecond), latest: latest, next: next}
 	now := next.Add(time.Second)
 
-	verify.Equal(t, "sleep_ms", r.decide(progress{pending: next}, now).SleepMS, 1)
+	verify.Equal(t, "sleep_ms", decision{r, progress{pending: next}, now}.decide().SleepMS, 1)
 
-	due := r.decide(progress{pending: latest}, now).Due
+	due := decision{r, progress{pending: latest}, now}.decide().Due
 	verify.Equal(t, "wait_ms", due.WaitMS, 0)
 	verify.Equal(t, "keep_ms", due.KeepMS, api.KeepAfterNextTick.Milliseconds())
 }
@@ -206,6 +206,30 @@ func TestClockThatStepsBackRepeatsNoTick(t *testing.T) {
 			time.Sleep(time.Hour)
 		}
 		c.begin(january(4, 3))()
+	})
+}
+
+func TestClockThatStepsBackRepeatsNoFailedTick(t *testing.T) {
+	afterFirstSuccess(t, func(t *testing.T, c *client) {
+		sleepUntil(january(2, 3))
+		c.query.After = january(2, 3) // its run has failed
+
+		c.offset = -time.Minute
+		c.wantIdle()
+		time.Sleep(time.Minute)
+		c.wantIdle()
+	})
+}
+
+func TestDoneRecordCountsWithoutALastSuccess(t *testing.T) {
+	afterFirstSuccess(t, func(t *testing.T, c *client) {
+		sleepUntil(january(2, 3))
+		run, err := c.acquire(t.Context(), runID(january(2, 3)), 0)
+		verify.Error(t, err, nil)
+		c.release(run, day)
+
+		c.newClient(nightly).wantIdle()
+		c.wantPending(january(3, 3))
 	})
 }
 

@@ -58,6 +58,7 @@ const (
 type year struct {
 	*cluster
 	expression string
+	limit      int // of attempts, or 0
 	ticks      []time.Time
 	faults     map[time.Time]fault
 	sidecars   []*sidecar
@@ -80,7 +81,7 @@ func (y *year) startReplicas() (stop func()) {
 	var replicas sync.WaitGroup
 	for _, s := range y.sidecars {
 		s.restart()
-		replicas.Go(func() { y.runReplica(ctx, s.newClient(y.expression)) })
+		replicas.Go(func() { y.runReplica(ctx, s.newClient(y.expression).withAttempts(y.limit)) })
 	}
 	return func() {
 		cancel()
@@ -88,8 +89,7 @@ func (y *year) startReplicas() (stop func()) {
 	}
 }
 
-func (y *year) ask(c *client) (api.Schedule, error) {
-	response, err := c.ask()
+func (y *year) logWarning(response api.Schedule, err error) (api.Schedule, error) {
 	if response.Dropped != "" {
 		y.mu.Lock()
 		defer y.mu.Unlock()
@@ -100,13 +100,13 @@ func (y *year) ask(c *client) (api.Schedule, error) {
 
 func (y *year) runReplica(ctx context.Context, c *client) {
 	for ctx.Err() == nil {
-		response, err := y.ask(c)
+		response, err := y.logWarning(c.ask())
 		switch {
 		case err != nil:
 			retry.Sleep(ctx, 10*time.Second)
 		case response.Due != nil:
 			y.attempt(ctx, c, response.Due)
-		case time.Since(c.query.After) > 2*alertAfter:
+		case time.Since(c.query.After) > 2*alertAfter && y.nextTick(c.query.After).After(time.Now()):
 			// Skip most of the idle requests, which would take minutes to compute.
 			retry.Sleep(ctx, max(duration.Millis(response.SleepMS), time.Until(y.nextTick(time.Now()))-150*time.Second))
 		default:
@@ -131,7 +131,7 @@ func (y *year) attempt(ctx context.Context, c *client, due *api.DueTick) {
 		return
 	}
 
-	if again, _ := y.ask(c); again.Due != nil && again.Due.ID == due.ID {
+	if again, _ := y.logWarning(c.confirm(tick)); again.Due != nil && again.Due.ID == due.ID {
 		switch y.work(tick) {
 		case noFault:
 			c.recordSuccess(due, run, key)
@@ -139,7 +139,9 @@ func (y *year) attempt(ctx context.Context, c *client, due *api.DueTick) {
 		case crash:
 			c.query.After = time.Time{}
 		default:
-			c.query.After = tick
+			if y.limit == 0 {
+				c.query.After = tick
+			}
 		}
 	}
 	c.release(key, 0)
@@ -214,7 +216,7 @@ func (y *year) simulate() {
 }
 
 func (y *year) check() {
-	downtimes := 0
+	dropped := 0
 	for _, tick := range y.ticks[:len(y.ticks)-1] {
 		attempts, successes := 1, 1
 		switch y.faults[tick] {
@@ -222,9 +224,13 @@ func (y *year) check() {
 			attempts = 2
 		case failsAlways:
 			attempts, successes = len(y.sidecars), 0
+			if y.limit > 0 {
+				attempts = y.limit
+				dropped++
+			}
 		case downtime:
 			attempts, successes = 0, 0
-			downtimes++
+			dropped++
 		}
 		if y.attempts[tick] != attempts || y.successes[tick] != successes {
 			y.t.Errorf("the tick %v with fault %d had %d runs and %d successes, want %d and %d",
@@ -236,8 +242,8 @@ func (y *year) check() {
 	if len(y.attempts) > 0 {
 		y.t.Errorf("runs for times that are no ticks: %v", y.attempts)
 	}
-	if got := len(slices.Compact(y.warnings)); got != downtimes {
-		y.t.Errorf("%d different warnings, want one for each of %d downtimes: %q", got, downtimes, y.warnings)
+	if got := len(slices.Compact(y.warnings)); got != dropped {
+		y.t.Errorf("%d different warnings, want one for each of %d dropped ticks: %q", got, dropped, y.warnings)
 	}
 }
 
@@ -297,12 +303,16 @@ func TestYear(t *testing.T) {
 		zone, err := time.LoadLocation(name)
 		verify.Error(t, err, nil)
 
-		for _, healthy := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%s/%s/healthy=%v", name, expression, healthy), func(t *testing.T) {
+		for _, variant := range []struct {
+			healthy bool
+			limit   int
+		}{{true, 0}, {false, 0}, {true, 1}, {false, 4}} {
+			t.Run(fmt.Sprintf("%s/%s/%+v", name, expression, variant), func(t *testing.T) {
 				t.Parallel()
 				verify.InVirtualTime(t, func(t *testing.T) {
 					y := newYear(t, expression, zone)
-					if !healthy {
+					y.limit = variant.limit
+					if !variant.healthy {
 						y.planFaults()
 					}
 					y.simulate()

@@ -49,6 +49,21 @@ tests:
               description: Its runs fail, hang or start too late. Search the application's log for the key, and run locksidecar status KEY.
       - {alertname: LocksidecarScheduleOverdue, eval_time: 40m, exp_alerts: []}
 
+  - name: short runs that keep failing do not reset the alert
+    interval: 1m
+    input_series:
+      # A recycled worker tries the tick every four minutes.
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="recycled", scope="a", namespace="shop", pod="web-0"}', values: 0x15 87000 0x2 87000 0x2 87000 0x2 87000 0x2 87000 0x2 87000 0x2 87000 0x2 87000 0x2 87000x20}
+      # The only replica crashes, and its series ends before each restart.
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="crashing", scope="a", namespace="shop", pod="web-0"}', values: 0x15 87000 0x2 stale _ 87000 0x2 stale _ 87000 0x2 stale _ 87000 0x2 stale _ 87000 0x2 stale _ 87000x22}
+    promql_expr_test:
+      - expr: sum by (key) (count_over_time(ALERTS{alertstate="firing"}[10m:1m] offset 30s))
+        eval_time: 45m
+        exp_samples:
+          - {labels: '{key="recycled"}', value: 10}
+          - {labels: '{key="crashing"}', value: 10}
+      - {expr: ALERTS, eval_time: 54m, exp_samples: []}
+
   - name: standbys, restarts, a first deployment and a removed schedule raise no alert
     interval: 1m
     input_series:
@@ -61,6 +76,9 @@ tests:
       - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="restart", scope="a", namespace="shop", pod="web-2"}', values: _x40 600 600 87000x18}
       - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="first", scope="a", namespace="shop", pod="web-0"}', values: _x20 87000x40}
       - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="removed", scope="a", namespace="shop", pod="web-0"}', values: 600x11 stale}
+      # A retry succeeds 19 minutes late, and a long run is taken over after its pod was replaced.
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="retried", scope="a", namespace="shop", pod="web-0"}', values: 87000 0 87000 0x2 87000 0x11 87000x41}
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="replaced", scope="a", namespace="shop", pod="web-0"}', values: 87000x30 0x2 87000x26}
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
         eval_time: 1h
