@@ -81,12 +81,14 @@ func (x *tickMode) startAttempt(ctx context.Context) error {
 	}
 
 	ctx = context.WithoutCancel(ctx)
-	_, stop := interrupt.OnSignal(ctx, x.signals)
-	err := x.confirm(ctx, http.MethodPost)
-	if signal := stop(); signal != nil && err == nil {
-		x.logf("%v; stopping after %s, whose attempt is already recorded", signal, x.runID)
-	}
-	return err
+	signaled, stop := interrupt.OnSignal(ctx, x.signals)
+	defer func() { _ = stop() }()
+
+	cancelNotice := context.AfterFunc(signaled, func() {
+		x.logf("%v; stopping after %s, whose attempt is being recorded", context.Cause(signaled), x.runID)
+	})
+	defer cancelNotice()
+	return x.confirm(ctx, http.MethodPost)
 }
 
 // confirm asks whether the tick is still due.

@@ -29,6 +29,7 @@ var scenarios = []struct {
 	// The time in the queue does not shorten the validity, and no delay extends it.
 	{"wait_beyond_ttl", waitBeyondTTL},
 	{"delayed_grant", delayedGrant},
+	{"clocks_disagree", clocksDisagree},
 	{"paused_during_wait", pausedDuringWait},
 
 	// Leaving the block reports any loss, and does not hide the work's error.

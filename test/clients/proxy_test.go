@@ -38,7 +38,9 @@ func changeRequests(change func(*url.URL)) func(*httputil.ReverseProxy) {
 }
 
 // dropRenewals makes a proxy pass on only the first event of each stream.
-func dropRenewals(proxy *httputil.ReverseProxy) {
+func dropRenewals(proxy *httputil.ReverseProxy) { keepFirstEvent(proxy, strings.NewReplacer()) }
+
+func keepFirstEvent(proxy *httputil.ReverseProxy, changes *strings.Replacer) {
 	proxy.ModifyResponse = func(response *http.Response) error {
 		if response.StatusCode != http.StatusCreated {
 			return nil
@@ -53,7 +55,7 @@ func dropRenewals(proxy *httputil.ReverseProxy) {
 
 			var out io.Writer = writer
 			for lines := bufio.NewScanner(body); lines.Scan(); {
-				_, _ = io.WriteString(out, lines.Text()+"\n")
+				_, _ = changes.WriteString(out, lines.Text()+"\n")
 				if lines.Text() == "" {
 					out = io.Discard
 				}

@@ -55,10 +55,10 @@ func (t *trial) replicaVia(s sidecar, change func(*url.URL), cron string, option
 	proxyURL := s.proxy(func(proxy *httputil.ReverseProxy) {
 		countSleeps(proxy, &sleeps)
 		changeRequests(func(target *url.URL) {
-			change(target)
 			if strings.HasPrefix(target.Path, "/schedules/") || strings.HasPrefix(target.Path, "/locks/") {
 				requests.Add(1)
 			}
+			change(target)
 		})(proxy)
 	})
 

@@ -144,6 +144,8 @@ func invalidArguments(t *trial) {
 	start(job, "0 25 * * *").wantError("expression", "0 25 * * *")
 	start(strings.Repeat("k", 500), yearly).wantError("key", "long")
 	start(job, yearly, "ttl_ms=1").wantError("ttl")
+	start(job, yearly, "attempts=0").wantError("attempts", "1 to 10")
+	start(job, yearly, "retry_delay_ms=1000").wantError("retry_delay", "requires attempts")
 }
 
 func wrongToken(t *trial) {

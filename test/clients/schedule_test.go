@@ -16,7 +16,8 @@ var scheduleScenarios = []struct {
 	run  func(*trial)
 }{
 	// One replica runs each tick, silently.
-	{"healthy", healthy},
+	{"healthy", func(t *trial) { healthy(t) }},
+	{"healthy_with_attempts", func(t *trial) { healthy(t, "attempts=1") }},
 	{"standby_waits_a_year", standbyWaitsAYear},
 	{"options", scheduleOptions},
 
@@ -26,6 +27,21 @@ var scheduleScenarios = []struct {
 	{"run_lock_lost", runLockLost},
 	{"work_fails", workFails},
 	{"goes_on_after_failure", goesOnAfterFailure},
+
+	// Attempts limit the starts of all replicas.
+	{"retries", retries},
+	{"retry_delay", retryDelay},
+	{"attempts_are_shared", attemptsAreShared},
+	{"stop_during_start_of_attempt", stopDuringStartOfAttempt},
+	{"sidecar_without_attempts", sidecarWithoutAttempts},
+
+	// Work that takes too long gives up its tick, and finished work is not repeated.
+	{"hangs", func(t *trial) { hangs(t, "hang") }},
+	{"blocks_with_attempts", func(t *trial) { hangs(t, "block", withAttempts(10)...) }},
+	{"outlasts_max_hold", outlastsMaxHold},
+	{"outlasts_max_hold_with_attempts", outlastsMaxHoldWithAttempts},
+	{"success_not_recorded", func(t *trial) { successIsNotRecorded(t) }},
+	{"success_not_recorded_with_attempts", func(t *trial) { successIsNotRecorded(t, withAttempts(3)...) }},
 
 	// Runs do not overlap, and only the latest tick runs.
 	{"long_run", longRun},
@@ -84,7 +100,10 @@ func TestSchedule(t *testing.T) {
 	}
 }
 
-var buildWithoutSchedules = sync.OnceValues(sidecartest.Release{Version: "0.6.0", Commit: "5f9f222"}.Build)
+var (
+	buildWithoutAttempts  = sync.OnceValues(sidecartest.Release{Version: "0.7.0", Commit: "820740f"}.Build)
+	buildWithoutSchedules = sync.OnceValues(sidecartest.Release{Version: "0.6.0", Commit: "5f9f222"}.Build)
+)
 
 // binaryWithoutSchedules returns the last release that has no schedules.
 func binaryWithoutSchedules(t *trial) string {

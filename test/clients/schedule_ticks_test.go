@@ -11,10 +11,10 @@ import (
 )
 
 // A tick may be dropped, with a message, only if the machine is so slow that a run is late.
-func healthy(t *trial) {
+func healthy(t *trial, options ...string) {
 	s := startSidecar(t.T)
 	previous := run{tick: latestTick()}
-	replicas := []*replica{t.replica(s, frequent), t.replica(s, frequent), t.replica(s, frequent)}
+	replicas := []*replica{t.replica(s, frequent, options...), t.replica(s, frequent, options...), t.replica(s, frequent, options...)}
 
 	late := false
 	for range 3 {
@@ -85,8 +85,9 @@ func standbyWaitsAYear(t *trial) {
 
 func scheduleOptions(t *trial) {
 	s := startWithDueTick(t)
-	r := t.replica(s, yearly, "ttl_ms=45000", "note=from web-0", "max_delay_ms=604800000")
+	r := t.replica(s, yearly, "ttl_ms=45000", "note=from web-0", "max_delay_ms=604800000", "max_hold_ms=3600000")
 	current := r.wantRunOf(yearlyTick)
+	verify.Equal(t, "maximum hold of the key", s.wantHeld(job, current.token).MaxHold, 3600000)
 
 	for _, g := range []grant{s.wantHeld(job, current.token), s.runGrant(yearlyTick)} {
 		verify.Equal(t, "TTL of "+g.Key, g.TTL, 45000)
@@ -140,7 +141,7 @@ func workFails(t *trial) {
 	a, b, _ := runningWithStandby(t, s)
 
 	a.send("fail")
-	a.awaitLog(job, runID(yearlyTick))
+	a.awaitLog(job, aboutTick("has failed"))
 	a.awaitLog("the work failed")
 
 	b.wantRunOf(yearlyTick)

@@ -3,6 +3,7 @@ package clients
 import (
 	"net/http"
 	"net/http/httputil"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -84,4 +85,19 @@ func pausedDuringWait(t *trial) {
 
 	s.release("k", token)
 	a.want("entered")
+}
+
+// The sidecar has measured a longer wait than the client, as after a suspension of the machine.
+func clocksDisagree(t *trial) {
+	s := startSidecar(t.T)
+	d := t.driver(s.proxy(func(proxy *httputil.ReverseProxy) {
+		keepFirstEvent(proxy, strings.NewReplacer(`"waited_ms":`, `"waited_ms":9000`))
+	}))
+	a := s.grantAfterWait(d, 100, "ttl_ms=4000", "max_hold_ms=4000", "unwatched=true")
+	a.want("entered")
+
+	validUntilMS := s.wantHeld("k", a.token).ValidUntilMS
+	pause(t.T, s.pid)
+	verify.Eventually(t, "the validity has ended", func() bool { return clock.BootTime().Milliseconds() >= validUntilMS })
+	a.send("check").want("checked", "held=false")
 }

@@ -6,6 +6,7 @@ import io.github.locksidecar.LockException;
 import io.github.locksidecar.LockOptions;
 import io.github.locksidecar.Schedule;
 import java.io.BufferedReader;
+import java.io.File;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.time.Instant;
@@ -46,15 +47,37 @@ public final class Replica {
 
   private static LockOptions apply(LockOptions options, String[] option) {
     return switch (option[0]) {
-      case "max_delay_ms" -> options.withMaxDelay(Duration.ofMillis(Long.parseLong(option[1])));
-      case "ttl_ms" -> options.withTtl(Duration.ofMillis(Long.parseLong(option[1])));
+      case "attempts" -> options.withAttempts(Integer.parseInt(option[1]));
+      case "retry_delay_ms" -> options.withRetryDelay(millis(option[1]));
+      case "max_delay_ms" -> options.withMaxDelay(millis(option[1]));
+      case "max_hold_ms" -> options.withMaxHold(millis(option[1]));
+      case "ttl_ms" -> options.withTtl(millis(option[1]));
       case "note" -> options.withNote(option[1]);
       default -> throw new IllegalArgumentException("unknown option " + option[0]);
     };
   }
 
+  private static Duration millis(String text) {
+    return Duration.ofMillis(Long.parseLong(text));
+  }
+
+  private static void hang() {
+    while (!new File("resume").exists()) {
+      try {
+        Thread.sleep(50);
+      } catch (InterruptedException expected) {
+        // A read from a socket ignores it too.
+      }
+    }
+  }
+
   private static void work(Lock lock, Instant tick) throws InterruptedException {
     System.out.println("entered tick=" + tick + " token=" + lock.fencingToken());
+    if (System.getenv("WORK") != null) {
+      hang();
+      return;
+    }
+
     try {
       if (OUTCOMES.take().equals("fail")) {
         throw new IllegalStateException("the work failed");

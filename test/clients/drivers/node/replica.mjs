@@ -1,5 +1,8 @@
 // One replica of a schedule. See ../../README.md for the protocol.
+import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Client } from '../../../../clients/node/index.js';
 
@@ -8,11 +11,28 @@ const fields = Object.fromEntries(words.map((word) => word.split(/=(.*)/s)));
 const number = (text) => text && Number(text);
 
 const stop = new AbortController();
-const options = { signal: stop.signal, maxDelayMs: number(fields.max_delay_ms), ttlMs: number(fields.ttl_ms), note: fields.note };
+const options = {
+  signal: stop.signal,
+  attempts: number(fields.attempts),
+  retryDelayMs: number(fields.retry_delay_ms),
+  maxDelayMs: number(fields.max_delay_ms),
+  maxHoldMs: number(fields.max_hold_ms),
+  ttlMs: number(fields.ttl_ms),
+  note: fields.note,
+};
 let endWork = () => {};
+
+async function hang() {
+  while (!existsSync('resume')) {
+    if (process.env.WORK === 'block') execFileSync('sleep', ['0.2']);
+    else await sleep(50);
+  }
+}
 
 async function work({ signal, fencingToken }, tick) {
   console.log(`entered tick=${tick.toISOString().replace('.000', '')} token=${fencingToken}`);
+  if (process.env.WORK) return hang();
+
   const command = await new Promise((resolve) => {
     endWork = resolve;
     signal.addEventListener('abort', () => resolve('lost'));

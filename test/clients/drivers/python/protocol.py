@@ -36,7 +36,7 @@ def options(command: str, fields: dict[str, str]) -> dict[str, Any]:
     for name, value in fields.items():
         if name.endswith("_ms"):
             result[name.removesuffix("_ms")] = None if value == "forever" else int(value) / 1000
-        elif name == "limit":
+        elif name in ("limit", "attempts"):
             result[name] = int(value)
         elif name == "shared":
             result[name] = value == "true"

@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import datetime
 
 import locksidecar
-from replica_protocol import CRON, KEY, OPTIONS, commands, end_work, write, write_entered
+from replica_protocol import CRON, KEY, OPTIONS, WORK, commands, end_work, hang, write, write_entered
 
 stop = asyncio.Event()
 messages: asyncio.Queue[str] = asyncio.Queue()
@@ -15,6 +15,8 @@ messages: asyncio.Queue[str] = asyncio.Queue()
 
 async def work(lock: locksidecar.AsyncLock, tick: datetime) -> None:
     write_entered(lock, tick)
+    if WORK:
+        return hang() if WORK == "block" else await asyncio.to_thread(hang)
     message = asyncio.create_task(messages.get())
     lost = asyncio.create_task(lock.lost.wait())
     try:

@@ -2,6 +2,7 @@
 
 import os
 import sys
+import time
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Any
@@ -10,6 +11,7 @@ import locksidecar
 import protocol
 
 KEY, CRON = sys.argv[1:3]
+WORK = os.environ.get("WORK")
 OPTIONS: dict[str, Any] = protocol.options("lead", dict(word.split("=", 1) for word in sys.argv[3:]))
 
 
@@ -19,6 +21,11 @@ def write(line: str) -> None:
 
 def write_entered(lock: locksidecar.Lock | locksidecar.AsyncLock, tick: datetime) -> None:
     write(f"entered tick={tick.isoformat().replace('+00:00', 'Z')} token={lock.fencing_token}")
+
+
+def hang() -> None:
+    while not os.path.exists("resume"):
+        time.sleep(0.05)
 
 
 def end_work(command: str) -> None:

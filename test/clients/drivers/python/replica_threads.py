@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import datetime
 
 import locksidecar
-from replica_protocol import CRON, KEY, OPTIONS, commands, end_work, write, write_entered
+from replica_protocol import CRON, KEY, OPTIONS, WORK, commands, end_work, hang, write, write_entered
 
 stop = threading.Event()
 messages: queue.SimpleQueue[str] = queue.SimpleQueue()
@@ -16,6 +16,8 @@ messages: queue.SimpleQueue[str] = queue.SimpleQueue()
 
 def work(lock: locksidecar.Lock, tick: datetime) -> None:
     write_entered(lock, tick)
+    if WORK:
+        return hang()
     while not lock.lost.wait(0.01):
         if not messages.empty():
             return end_work(messages.get())

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,6 +27,11 @@ func main() {
 
 	work := func(ctx context.Context, lock *client.Lock, tick time.Time) error {
 		fmt.Printf("entered tick=%s token=%d\n", tick.Format(time.RFC3339), lock.FencingToken)
+		if os.Getenv("WORK") != "" {
+			hang()
+			return nil
+		}
+
 		select {
 		case err := <-results:
 			return err
@@ -40,6 +46,14 @@ func main() {
 		log.Fatal(err)
 	}
 	fmt.Println("ended")
+}
+
+func hang() {
+	for range time.Tick(50 * time.Millisecond) {
+		if _, err := os.Stat("resume"); err == nil {
+			return
+		}
+	}
 }
 
 // readCommands sends what the work must return to results.
@@ -66,6 +80,13 @@ func parseOptions(args []string) (options []client.Option) {
 		switch name, value, _ := strings.Cut(arg, "="); name {
 		case "max_delay_ms":
 			options = append(options, client.MaxDelay(parseMillis(value)))
+		case "attempts":
+			n, _ := strconv.Atoi(value)
+			options = append(options, client.Attempts(n))
+		case "retry_delay_ms":
+			options = append(options, client.RetryDelay(parseMillis(value)))
+		case "max_hold_ms":
+			options = append(options, client.MaxHold(parseMillis(value)))
 		case "ttl_ms":
 			options = append(options, client.TTL(parseMillis(value)))
 		case "note":

@@ -1,0 +1,112 @@
+package clients
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httputil"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+// withAttempts returns options with the shortest retry delay.
+func withAttempts(n int, options ...string) []string {
+	return append(options, fmt.Sprint("attempts=", n), "retry_delay_ms=1000")
+}
+
+// aboutTick returns a message about the yearly tick, which is the same in all languages.
+func aboutTick(event string) string { return "the tick " + runID(yearlyTick) + " " + event }
+
+func retries(t *trial) {
+	s := startWithDueTick(t)
+	r := t.replica(s, yearly, withAttempts(3)...)
+	r.wantRunOf(yearlyTick)
+	r.send("fail")
+	r.awaitLog(job, aboutTick("has failed (attempt 1 of 3)"))
+
+	r.wantRunOf(yearlyTick)
+	r.send("leave")
+	s.awaitSuccess(yearlyTick)
+	r.stop()
+	r.wantEnd()
+}
+
+// With the default delay, there would be time for a retry.
+func retryDelay(t *trial) {
+	maxDelay := fmt.Sprint("max_delay_ms=", (time.Since(yearlyTick) + time.Hour).Milliseconds())
+	r := t.replica(startWithDueTick(t), yearly, "attempts=3", "retry_delay_ms=7200000", maxDelay)
+	r.wantRunOf(yearlyTick)
+	r.send("fail")
+	r.awaitLog(job, "dropped", "too late")
+}
+
+// A crash, a lost lock and an error each use one attempt.
+func attemptsAreShared(t *trial) {
+	s := startWithDueTick(t)
+	a := t.replica(s, yearly, withAttempts(3)...)
+	a.wantRunOf(yearlyTick)
+	b := t.replica(s, yearly, withAttempts(3)...)
+	a.crash()
+
+	b.wantRunOf(yearlyTick)
+	s.revoke(job)
+	b.want("lost")
+	b.awaitLog(job, aboutTick("has lost its lock (attempt 2 of 3)"))
+
+	b.wantRunOf(yearlyTick)
+	b.send("fail")
+	b.awaitLog(job, "dropped", "attempt 3 of 3")
+
+	restarted := t.replica(s, yearly, withAttempts(3)...)
+	restarted.awaitLog(job, "dropped", "attempt 3 of 3")
+	restarted.wantIdle()
+	b.wantNoEvent()
+}
+
+// The stop arrives when the sidecar has recorded the only attempt.
+func stopDuringStartOfAttempt(t *trial) {
+	s := startWithDueTick(t)
+	recorded, stopped := make(chan struct{}), make(chan struct{})
+	url := s.proxy(func(proxy *httputil.ReverseProxy) {
+		proxy.ModifyResponse = func(response *http.Response) error {
+			if request := response.Request; request.Method == http.MethodPost && strings.HasPrefix(request.URL.Path, "/schedules/") {
+				close(recorded)
+				select {
+				case <-stopped:
+				case <-t.Context().Done():
+				}
+			}
+			return nil
+		}
+	})
+
+	r := t.startReplica(replicaConfig{url: url, key: job, cron: yearly, options: withAttempts(1)})
+	verify.Eventually(t, "the attempt is recorded", func() bool { return verify.IsClosed(recorded) })
+	if t.isCommand() {
+		r.Signal(syscall.SIGTERM)
+		r.awaitLog("stopping after")
+	} else {
+		r.stop()
+	}
+	close(stopped)
+
+	r.wantRunOf(yearlyTick)
+	r.send("leave")
+	r.wantEnd()
+	s.awaitSuccess(yearlyTick)
+}
+
+func sidecarWithoutAttempts(t *trial) {
+	binary, err := buildWithoutAttempts()
+	verify.Error(t, err, nil)
+	old := sidecartest.Serve(t, binary, "REDIS_MODE=memory")
+	t.startReplica(replicaConfig{url: old.URL, key: job, cron: yearly, options: withAttempts(3)}).wantError("0.8.0", "upgrade")
+
+	r := t.startReplica(replicaConfig{url: old.URL, key: job, cron: frequent, options: []string{"max_hold_ms=3600000"}})
+	current := r.wantRun()
+	r.send("leave")
+	sidecar{Process: old, t: t.T}.awaitSuccess(current.tick)
+}
