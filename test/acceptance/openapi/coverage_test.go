@@ -123,7 +123,9 @@ func (d *document) responseKinds() map[responseKind]bool {
 // exemption returns why no scenario causes a response, or "" if one must.
 func exemption(kind responseKind) string {
 	switch {
-	case kind.operation == "getSchedule" && kind.code == "invalid_wait":
+	case kind.operation == "startAttempt" && (kind.code == "acquire_unresolved" || kind.code == "store_error"):
+		return "the store must fail between the request's reads and its write"
+	case (kind.operation == "getSchedule" || kind.operation == "startAttempt") && kind.code == "invalid_wait":
 		return "it depends on a setting, not on the request; the package httpapi tests it"
 	case kind.status == "500", kind.operation == "getLive" && kind.status == "503":
 		return "only a bug causes it"
