@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
@@ -38,7 +40,9 @@ func TestScheduleExample(t *testing.T) {
 	s := getCluster(t).newScenario(t, "schedule")
 	s.loadExampleImages()
 	h := installForLeases(s, s, leasesPerNamespace)
-	deployment := s.startScheduleExample()
+	deployment := s.startScheduleExample("@every "+tickPeriod.String(), func(app *corev1.Container) {
+		app.Args = []string{"sh", "-c", scheduledRun}
+	})
 	h.kubectl("rollout", "status", "--timeout=2m", deployment)
 
 	// A run whose pod is replaced finishes in that pod.
@@ -68,9 +72,60 @@ func TestScheduleExample(t *testing.T) {
 	t.Logf("the journal:\n%s", s.transcript())
 }
 
-// startScheduleExample creates the example's Deployment with frequent ticks, a short TTL and a
-// command that writes the journal. It returns the name for kubectl.
-func (s *scenario) startScheduleExample() string {
+// A job that exceeds its container's memory stops killing the replicas after its attempts.
+func TestScheduleOutOfMemory(t *testing.T) {
+	skipIfShort(t)
+	s := getCluster(t).newScenario(t, "schedule-memory")
+	s.loadExampleImages()
+	h := installForLeases(s, s, leasesPerNamespace)
+
+	// The earlier success makes the only tick due at once. With cgroup v2, the kernel kills the whole
+	// container. With v1 it kills one process, so the work then ends the container itself.
+	const (
+		attempts = 4
+		prepare  = `"$0" exec --quiet --id 2000-01-01T00:00:00Z report -- true && exec "$0" "$@"`
+		work     = `echo "$HOSTNAME" >>"/journal/starts"; sh -c 'x=x; while :; do x=$x$x; done'; kill 1; sleep 60`
+	)
+	deployment := s.startScheduleExample("@every 438000h", func(app *corev1.Container) {
+		app.Command = slices.Insert(app.Command, len(app.Command)-1, fmt.Sprint("--attempts=", attempts), "--retry-delay=1s")
+		app.Command = append([]string{"sh", "-c", prepare}, app.Command...)
+		app.Args = []string{"sh", "-c", work}
+		app.Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("96Mi")}
+	})
+
+	isSettled := func() (bool, string) {
+		pods, err := s.client.CoreV1().Pods(s.namespace).List(s.ctx(), metav1.ListOptions{LabelSelector: "app=reports"})
+		if err != nil {
+			return false, err.Error()
+		}
+
+		ready, restarts := 0, 0
+		for _, pod := range pods.Items {
+			app := containerStatus(&pod, "app")
+			restarts += int(app.RestartCount)
+			if app.Ready {
+				ready++
+			}
+		}
+		text, _ := os.ReadFile(filepath.Join(s.dir, "starts"))
+		starts := len(strings.Fields(string(text)))
+		return starts == attempts && restarts == attempts && ready == 3, fmt.Sprintf("%d starts, %d restarts, %d ready pods", starts, restarts, ready)
+	}
+	s.eventually(3*time.Minute, "each attempt has restarted a container", isSettled)
+	h.kubectl("rollout", "status", "--timeout=1m", deployment)
+
+	// A fifth attempt would start within 9 s.
+	for range 15 {
+		time.Sleep(time.Second)
+		if settled, state := isSettled(); !settled {
+			t.Fatalf("after the last attempt: %s, want no change", state)
+		}
+	}
+}
+
+// startScheduleExample creates the example's Deployment with another expression, a short TTL and
+// the journal's volume. It returns the name for kubectl.
+func (s *scenario) startScheduleExample(cron string, change func(app *corev1.Container)) string {
 	s.Helper()
 	var d appsv1.Deployment
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(s.manifests("schedule.yaml")[0].Object, &d); err != nil {
@@ -83,9 +138,9 @@ func (s *scenario) startScheduleExample() string {
 
 	app := &pod.Spec.Containers[0]
 	expression := slices.Index(app.Command, "--") - 1
-	app.Command[expression] = "@every " + tickPeriod.String()
-	app.Args = []string{"sh", "-c", scheduledRun}
+	app.Command[expression] = cron
 	app.VolumeMounts = s.worker().VolumeMounts
+	change(app)
 
 	if _, err := s.client.AppsV1().Deployments(s.namespace).Create(s.ctx(), &d, metav1.CreateOptions{}); err != nil {
 		s.Fatal(err)

@@ -49,6 +49,7 @@ var benchmarks = slices.Concat(
 		{name: "kubernetes", measure: kubernetes},
 		{name: "zookeeper", measure: zooKeeper},
 		{name: "schedule/ticks", measure: scheduleTicks},
+		{name: "schedule/attempts", measure: scheduleAttempts},
 
 		{name: "previous/redis", measure: previousOnRedis, onRequest: true},
 		{name: "previous/redlock", measure: previousOnRedlock, redlocks: 1, onRequest: true},

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/locksidecar/locksidecar/client"
@@ -22,22 +24,58 @@ const (
 
 // scheduleTicks measures replicas that run one schedule. All ticks fall on whole seconds, so the
 // two numbers of replicas cannot be measured at the same time.
-func scheduleTicks(r *runner) []result {
-	fewDelay, fewRequests := r.measureTicks(fewPods)
-	manyDelay, manyRequests := r.measureTicks(manyPods)
+func scheduleTicks(r *runner) []result { return r.healthyTicks("Schedule") }
 
-	name := fmt.Sprintf("Schedule on Redis, %d replicas: store requests per tick", manyPods)
+func scheduleAttempts(r *runner) []result {
+	const title = "Schedule with attempts"
+	failing := requestGrowth(title, "tick that fails three times", r.measureFailingTick(fewPods), r.measureFailingTick(manyPods))
+	return append(r.healthyTicks(title, client.Attempts(3)), failing)
+}
+
+func (r *runner) healthyTicks(title string, options ...client.Option) []result {
+	fewDelay, fewRequests := r.measureTicks(title, fewPods, options)
+	manyDelay, manyRequests := r.measureTicks(title, manyPods, options)
+	return []result{fewDelay, manyDelay, requestGrowth(title, "tick", fewRequests, manyRequests)}
+}
+
+func requestGrowth(title, tick string, few, many float64) result {
+	name := fmt.Sprintf("%s on Redis, %d replicas: store requests per %s", title, manyPods, tick)
 	count := func(v float64) string { return fmt.Sprintf("%.0f", v) }
-	return []result{
-		fewDelay,
-		manyDelay,
-		once(manyRequests, fewRequests).result(name, fmt.Sprint(fewPods, " replicas"), count).atMost(maxGrowth),
+	return once(many, few).result(name, fmt.Sprint(fewPods, " replicas"), count).atMost(maxGrowth)
+}
+
+// measureFailingTick counts the requests from a tick until 3 s after the start of its last attempt.
+func (r *runner) measureFailingTick(replicas int) (requests float64) {
+	const attempts = 3
+	store, sidecars := r.startRedisAndSidecars(replicas)
+	defer r.stopAll()
+
+	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelError + 1)) // the failures are expected
+	var starts atomic.Int64
+	work := func(context.Context, *client.Lock, time.Time) error {
+		starts.Add(1)
+		time.Sleep(runTime)
+		return errors.New("planned")
 	}
+
+	tick := time.Now().Add(4 * time.Second).Truncate(time.Second)
+	s := r.newSchedules()
+	defer s.stop()
+	for _, sidecar := range sidecars {
+		s.start(r.newClient(sidecar), "report", fmt.Sprintf("@every %ds", tick.Unix()), work, client.Attempts(attempts), client.RetryDelay(time.Second))
+	}
+
+	time.Sleep(time.Until(tick) - 100*time.Millisecond)
+	requests = float64(r.countRedisRequests(store, 6*time.Second))
+	if got := starts.Load(); got != attempts {
+		check(fmt.Errorf("the failing tick started %d times, want %d", got, attempts))
+	}
+	return requests
 }
 
 // measureTicks gives each replica a sidecar. It counts requests during further ticks, because
 // MONITOR slows Redis down.
-func (r *runner) measureTicks(replicas int) (delay result, requestsPerTick float64) {
+func (r *runner) measureTicks(title string, replicas int, options []client.Option) (delay result, requestsPerTick float64) {
 	ticks, countedTicks := r.rounds(50), r.rounds(4)
 	store, sidecars := r.startRedisAndSidecars(replicas)
 	defer r.stopAll()
@@ -53,7 +91,7 @@ func (r *runner) measureTicks(replicas int) (delay result, requestsPerTick float
 	s := r.newSchedules()
 	defer s.stop()
 	for _, sidecar := range sidecars {
-		s.start(r.newClient(sidecar), "report", "@every "+tickPeriod.String(), work)
+		s.start(r.newClient(sidecar), "report", "@every "+tickPeriod.String(), work, options...)
 	}
 
 	var latest run
@@ -81,7 +119,7 @@ func (r *runner) measureTicks(replicas int) (delay result, requestsPerTick float
 	requests := r.countRedisRequests(store, time.Duration(countedTicks)*tickPeriod)
 
 	return result{
-		name:    fmt.Sprintf("Schedule on Redis, %d replicas: delay from tick to start, p99", replicas),
+		name:    fmt.Sprintf("%s on Redis, %d replicas: delay from tick to start, p99", title, replicas),
 		unit:    "ms",
 		value:   1e3 * percentile(delays, 99),
 		detail:  fmt.Sprintf("p50 %s, %d ticks", seconds(percentile(delays, 50)), ticks),
@@ -158,8 +196,8 @@ func (r *runner) newSchedules() *schedules {
 	return s
 }
 
-func (s *schedules) start(locks *client.Client, key, cron string, work client.ScheduledWork) {
-	s.running.Go(func() { s.cancel(locks.Schedule(s.ctx, key, cron, work)) })
+func (s *schedules) start(locks *client.Client, key, cron string, work client.ScheduledWork, options ...client.Option) {
+	s.running.Go(func() { s.cancel(locks.Schedule(s.ctx, key, cron, work, options...)) })
 }
 
 func (s *schedules) stop() {

@@ -37,7 +37,9 @@ func TestReleasedReadmes(t *testing.T) {
 				t.Parallel()
 				introduction, sections, _ := strings.Cut(old.readFile(t, language.readme), "\n## ")
 				for _, block := range codeBlocks(sections) {
-					if !strings.Contains(current.readFile(t, language.readme), block) {
+					if strings.Contains(block, "locks.Schedule(") {
+						runGoSchedules(t, block)
+					} else if !strings.Contains(current.readFile(t, language.readme), block) {
 						t.Errorf("test/clients no longer runs this block, because the README has changed; run it here:\n%s", block)
 					}
 				}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -61,6 +62,42 @@ func TestSchedule(t *testing.T) {
 				t.Errorf("another run of the tick %s = %s, want 409 done", tick, got)
 			}
 		}
+	})
+}
+
+// TestAttempts has two jobs on two sidecars and with --direct. One always fails, and the other once.
+func TestAttempts(t *testing.T) {
+	const cron, tick = "@every 438000h", "2019-12-20T00:00:00Z"
+
+	stores.Run(t, nil, func(t *testing.T, kind *stores.Kind) {
+		t.Parallel()
+		settings := kind.Start(t).Settings()
+		first := sidecartest.Serve(t, sidecartest.Binary(t), settings...).AwaitReady()
+		second := sidecartest.Serve(t, sidecartest.Binary(t), settings...).AwaitReady()
+
+		start := func(key, work string) (runs runLog, replicas []*sidecartest.Process) {
+			runs = runLog{t, filepath.Join(t.TempDir(), "runs")}
+			first.Must(http.StatusNoContent, "POST", "/last-success/"+key, "fencing_token=1&id=2000-01-01T00:00:00Z")
+			for _, via := range []string{"--url=" + first.URL, "--url=" + second.URL, "--direct"} {
+				replicas = append(replicas, sidecartest.Launch(t, sidecartest.Command(t, sidecartest.Binary(t), settings, "schedule", via,
+					"--attempts=4", "--retry-delay=1s", key, cron, "--", "sh", "-c", `echo "$LOCK_RUN_ID" >>"$0"; `+work, runs.path)))
+			}
+			return runs, replicas
+		}
+		began := time.Now()
+		failing, replicas := start("failing", "false")
+		recovering, _ := start("recovering", `[ "$(wc -l <"$0")" -gt 1 ]`)
+
+		verify.Eventually(t, "a replica drops the tick", func() bool {
+			return slices.ContainsFunc(replicas, func(p *sidecartest.Process) bool {
+				return strings.Contains(p.Stderr.String(), "dropped because attempt 4 of 4")
+			})
+		})
+		verify.AtLeast(t, "seconds for three retries", int(time.Since(began).Seconds()), 1+2+4)
+		verify.Equal(t, "starts of the failing job", len(failing.ticks()), 4)
+
+		verify.Eventually(t, "the retry succeeds", func() bool { return strings.Contains(second.Call("GET", "/last-success/recovering").Body, tick) })
+		verify.Equal(t, "starts of the recovering job", len(recovering.ticks()), 2)
 	})
 }
 

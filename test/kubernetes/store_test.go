@@ -30,6 +30,7 @@ func TestStore(t *testing.T) {
 		"load":        loadCases,
 		"cleanup":     cleanupCases,
 		"binary":      binaryCases,
+		"schedules":   scheduleCases,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
