@@ -11,13 +11,16 @@ import (
 func TestGallery(t *testing.T) {
 	t.Parallel()
 	p := startBusySidecar(t)
+	runLatestTick(t, p, "monthly-export", "CRON_TZ=UTC 0 4 1 * *", "false", "failed")
+	p.Must(204, "DELETE", "/last-success/monthly-export?id=2000-01-01T00:00:01Z", "")
+	runLatestTick(t, p, "cleanup", "CRON_TZ=Europe/Berlin 0 3 * * *", "sleep 2", "idle")
 	for _, shot := range []struct {
 		name          string
 		width, height int64
 		scheme        string
 	}{
-		{"status-page-wide", 1280, 1250, "light"},
-		{"status-page-wide-dark", 1280, 1250, "dark"},
+		{"status-page-wide", 1280, 1480, "light"},
+		{"status-page-wide-dark", 1280, 1480, "dark"},
 		{"status-page-phone", 390, 1250, "dark"},
 		{"status-page-phone-light", 390, 1250, "light"},
 	} {
@@ -26,6 +29,7 @@ func TestGallery(t *testing.T) {
 		b.prefer("prefers-color-scheme", shot.scheme, "prefers-reduced-motion", "reduce") // no bars in mid-transition
 		b.open(p, "/")
 		b.until("all rows are shown", `document.querySelectorAll("#waiting tbody tr").length === 4 && document.querySelector("#lost tbody tr")`)
+		b.awaitRowCount("schedules", 2)
 		b.wantNoOverflow(shot.width)
 		if png := b.screenshot(shot.name); len(png) > 200<<10 {
 			t.Errorf("size of %s = %d bytes, want at most 200 KiB", shot.name, len(png))
