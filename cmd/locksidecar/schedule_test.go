@@ -72,8 +72,28 @@ func TestAttemptDoesNotLookLikeASuccess(t *testing.T) {
 	c.asSchedule().start("--attempts=1", "k", "@every 438000h", "--", "false").Await("is dropped")
 
 	sidecar.cli().want(0, "ls --done", "k@"+tick+"@attempt-1  started", "attempt 1 of 1")
-	sidecar.cli().want(exitFailure, "status k@"+tick+" --id attempt-1", "an attempt of a schedule")
-	sidecar.cli().want(exitFailure, "status k@"+tick, "an attempt of a schedule")
+	sidecar.cli().want(exitNotAcquired, "status k@"+tick+" --id attempt-1", "an attempt of a schedule")
+	sidecar.cli().want(exitNotAcquired, "status k@"+tick, "an attempt of a schedule")
+}
+
+// test/troubleshooting has the complete output.
+func TestStatusOfAScheduledJob(t *testing.T) {
+	t.Parallel()
+	redis := redistest.Start(t)
+	c, sidecar := throughSidecar(t, redis.Addr())
+	for _, key := range []string{"k", "late"} {
+		sidecar.Call("POST", "/last-success/"+key+"?fencing_token=1&id=1970-01-01T00:00:00Z")
+	}
+	c.asSchedule().start("--attempts=1", "k", "@every 438000h", "--", "false").Await("is dropped")
+	c.asSchedule().start("--attempts=1", "--max-delay=1h", "late", "@every 438000h", "--", "false").Await("is dropped")
+
+	sidecar.cli().want(exitNotAcquired, "status k", "failed", "locksidecar break k@2019-12-20T00:00:00Z --id=attempt-1")
+	sidecar.cli().want(exitNotAcquired, "status late", "overdue", "locksidecar exec --id=2019-12-20T00:00:00Z")
+	sidecar.cli().want(exitNotAcquired, "status k -o json", `"free"`, `"schedule"`, `"failed"`)
+	sidecar.cli().want(exitUsage, "ls --schedules --direct", "only a running sidecar")
+
+	redis.Kill()
+	sidecar.cli().want(0, "ls --schedules", "late  unknown")
 }
 
 func TestScheduleRejectsInvalidInput(t *testing.T) {

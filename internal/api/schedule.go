@@ -1,6 +1,13 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// ScheduleListPath is the route that lists the schedules of a sidecar's clients.
+const ScheduleListPath = "/schedules"
 
 // SchedulesPath followed by a job's key is the route that says which of its ticks is due.
 const SchedulesPath = "/schedules/"
@@ -38,4 +45,46 @@ type DueTick struct {
 	KeepMS int64  `json:"keep_ms"` // for the done record and the last success
 
 	Attempt int `json:"attempt,omitempty"` // the number of the attempt that a POST has recorded
+}
+
+// ScheduleList is the response to GET /schedules.
+type ScheduleList struct {
+	Schedules []ScheduleStatus `json:"schedules"`
+}
+
+// ScheduleState is the state of a scheduled job on all replicas.
+type ScheduleState string
+
+// docs/api.md defines the states.
+const (
+	ScheduleUnknown  ScheduleState = "unknown"
+	SchedulePaused   ScheduleState = "paused"
+	ScheduleRunning  ScheduleState = "running"
+	ScheduleIdle     ScheduleState = "idle"
+	ScheduleFailed   ScheduleState = "failed"
+	ScheduleRetrying ScheduleState = "retrying"
+	ScheduleOverdue  ScheduleState = "overdue"
+	ScheduleDue      ScheduleState = "due"
+)
+
+// ScheduleStatus describes a schedule of one of the sidecar's clients.
+type ScheduleStatus struct {
+	Key      store.Key `json:"key"`
+	Cron     string    `json:"cron"`
+	Attempts int       `json:"attempts,omitempty"`
+	NextTick string    `json:"next_tick"`
+
+	State  ScheduleState `json:"state"`
+	Error  string        `json:"error,omitempty"`  // why it is unknown
+	Until  *Time         `json:"until,omitempty"`  // the end of a pause, or the time of a retry
+	Holder *Holder       `json:"holder,omitempty"` // of the key
+
+	// These describe the latest tick, unless it has succeeded.
+	Tick       string `json:"tick,omitempty"`
+	CanStart   bool   `json:"can_start,omitempty"` // its maximum delay has not passed
+	Attempt    int    `json:"attempt,omitempty"`
+	AttemptPod string `json:"attempt_pod,omitempty"`
+
+	LastSuccess *Success `json:"last_success"`
+	DurationMS  *int64   `json:"duration_ms,omitempty"` // of that run
 }

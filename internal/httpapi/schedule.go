@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/api"
@@ -52,6 +53,35 @@ func (h *handler) startAttempt(w http.ResponseWriter, r *http.Request, in *input
 		return err
 	}
 	return respond(w, r, http.StatusOK, response)
+}
+
+// listSchedules serves GET and HEAD /schedules. One complete list is read at a time, so that
+// several observers do not add up.
+func (h *handler) listSchedules(w http.ResponseWriter, r *http.Request, in *input) error {
+	key, _ := in.lookup("key")
+	if in.err != nil {
+		return in.err
+	}
+
+	if key == "" {
+		if err := h.jobLists.acquire(r.Context()); err != nil {
+			return err
+		}
+		defer h.jobLists.release()
+	}
+
+	list := api.ScheduleList{Schedules: []api.ScheduleStatus{}}
+	for _, s := range h.Schedules.List(r.Context(), store.Key(key)) {
+		if s.Success != nil {
+			s.LastSuccess = new(h.wireSuccess(s.Success))
+		}
+		if s.Err != nil {
+			cause := problemOf(s.Err)
+			s.Error = strings.TrimSuffix(cause.Title+": "+cause.Detail, ": ")
+		}
+		list.Schedules = append(list.Schedules, s.ScheduleStatus)
+	}
+	return respond(w, r, http.StatusOK, list)
 }
 
 func (h *handler) scheduleQuery(in *input) schedule.Query {

@@ -60,9 +60,10 @@ type scheduleID struct {
 func (q Query) id() scheduleID { return scheduleID{q.Key, q.Cron.String()} }
 
 type tracked struct {
-	cron    *cron.Schedule
+	Query   // the latest request
 	pending time.Time
 	asked   time.Time // on the monotonic clock
+	since   time.Time // of the first request, on the same clock
 	offer   offer
 }
 
@@ -84,7 +85,7 @@ func (t *Tracker) Pending() map[store.Key]time.Time {
 	for id, s := range t.tracked {
 		tick := s.pending
 		if runs[id.key][runID(tick)] {
-			tick = s.cron.Next(tick)
+			tick = s.Cron.Next(tick)
 		}
 		if other, ok := pending[id.key]; !ok || tick.Before(other) {
 			pending[id.key] = tick
@@ -103,7 +104,7 @@ func (t *Tracker) ReachedMaxHold(lock store.Key) {
 	defer t.mu.Unlock()
 
 	for id, s := range t.tracked {
-		if id.key == job && isTick(run, s.cron) {
+		if id.key == job && isTick(run, s.Cron) {
 			t.hanging[job] = true
 		}
 	}
@@ -135,6 +136,7 @@ func (t *Tracker) touch(q Query) (pending time.Time, hasRoom bool) {
 	if s == nil {
 		return time.Time{}, len(t.tracked) < maxTracked
 	}
+	s.Query = q
 	s.asked = time.Now()
 	return s.pending, true
 }
@@ -146,7 +148,7 @@ func (t *Tracker) remember(q Query, pending time.Time) {
 	if s := t.tracked[q.id()]; s != nil {
 		s.pending = pending
 	} else if len(t.tracked) < maxTracked {
-		t.tracked[q.id()] = &tracked{cron: q.Cron, pending: pending, asked: time.Now()}
+		t.tracked[q.id()] = &tracked{Query: q, pending: pending, since: time.Now(), asked: time.Now()}
 	}
 }
 
@@ -190,10 +192,14 @@ func (t *Tracker) forgetStopped(runs runSet) {
 
 	for id, s := range t.tracked {
 		switch {
-		case runs.hasTick(id.key, s.cron):
+		case runs.hasTick(id.key, s.Cron):
 			s.asked = time.Now() // the alert must see the tick if this run crashes
-		case time.Since(s.asked) > forgetAfter && !t.hanging[id.key]:
+		case t.isSilentLocked(s):
 			delete(t.tracked, id)
 		}
 	}
+}
+
+func (t *Tracker) isSilentLocked(s *tracked) bool {
+	return time.Since(s.asked) > forgetAfter && !t.hanging[s.Key]
 }

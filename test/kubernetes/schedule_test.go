@@ -2,9 +2,11 @@ package kubernetes
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +20,34 @@ import (
 func scheduleCases(t *test) {
 	t.run("20 healthy jobs leave room for other locks", func(t *test) { t.runJobs(nil, 1) })
 	t.run("20 failing jobs leave room for other locks", func(t *test) { t.runJobs(errors.New("planned"), 2) })
+	t.run("listing 1,000 schedules delays no renewal", listManySchedules)
+}
+
+func listManySchedules(t *test) {
+	const jobs = 1000
+	sidecar := t.startSidecar().AwaitReady()
+	defer t.startSchedules(sidecar, jobs, "@every 876000h", nil)()
+	t.eventually("all schedules", func() bool {
+		return strings.Count(sidecar.CallAdmin("/metrics").Body, "pending_tick_timestamp_seconds{") == jobs
+	})
+	sidecar.Must(http.StatusCreated, "POST", "/locks/held", "ttl=10s")
+
+	// The listings follow each other until the lock has been renewed twice.
+	for renewals := 0; renewals < 2; {
+		began := time.Now()
+		list := t.startCommand("ls", "--schedules", "--url", sidecar.URL).WantExit(0, "idle").Stdout.String()
+		verify.Equal(t, "listed jobs", strings.Count(list, "job-"), jobs)
+
+		var held struct {
+			State    string
+			Renewals int
+		}
+		t.check(json.Unmarshal([]byte(sidecar.Must(http.StatusOK, "GET", "/locks/held", "")), &held))
+		verify.Equal(t, "state of the lock", held.State, "held")
+		renewals = held.Renewals
+		t.Logf("the listing took %v; %d renewals", time.Since(began), renewals)
+	}
+	verify.Contains(t, "the metrics", sidecar.CallAdmin("/metrics").Body, `locksidecar_renewal_slack_seconds_bucket{le="2.5"} 0`)
 }
 
 func (t *test) runJobs(result error, wantStarts int64) {
