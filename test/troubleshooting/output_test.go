@@ -13,6 +13,7 @@ var variables = []*regexp.Regexp{
 	regexp.MustCompile(`(sidecar uses: ).*`),
 	regexp.MustCompile(`()\b(?:127\.0\.0\.1|localhost):\d+`),
 	regexp.MustCompile(`((?:still trying|store): the store ).*; check that .*`),
+	regexp.MustCompile(`(CRON_TZ=UTC 0 )\d+`),
 	regexp.MustCompile(`(exec-)\d+-\w{4}`),
 	regexp.MustCompile(`(renewals +)\d+`),
 	regexp.MustCompile(`()\b(?:[\d.]+(?:h|ms|m|s))+\b`),

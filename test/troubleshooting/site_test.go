@@ -20,9 +20,10 @@ type site struct {
 	*testing.T
 	store *stores.Store
 
-	pods        map[string]*pod
-	steps       []step            // those that have not run yet
-	identifiers map[string]string // the real values of those on the page
+	pods         map[string]*pod
+	steps        []step            // those that have not run yet
+	identifiers  map[string]string // the real values of those on the page
+	replacements []string          // pairs of other text in the page's commands, and its real value
 
 	last *sidecartest.Process // of the latest step
 }
@@ -98,6 +99,7 @@ var number = regexp.MustCompile(`\d+`)
 
 // localize replaces the page's addresses and identifiers in a command.
 func (s *site) localize(command string) string {
+	command = strings.NewReplacer(s.replacements...).Replace(command)
 	command = number.ReplaceAllStringFunc(command, func(id string) string {
 		if real, ok := s.identifiers[id]; ok {
 			return real
