@@ -16,40 +16,85 @@ import (
 	_ "time/tzdata" // many images have no time zone database
 
 	robfig "github.com/robfig/cron/v3" // the parser of the CronJob controller
+
+	"github.com/locksidecar/locksidecar/internal/base/usertext"
 )
 
 // Parse parses five fields or a name such as @daily, optionally after CRON_TZ=ZONE or
 // TZ=ZONE. The default zone is UTC, so that all hosts compute the same ticks.
 func Parse(expression string) (*Schedule, error) {
-	fields := strings.Fields(expression)
-	s := &Schedule{text: strings.Join(fields, " ")}
-
-	var err error
-	s.zone, fields, err = cutZone(fields)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(fields) == 0:
-		return nil, errors.New(`the schedule is missing; write five fields such as "0 9 * * 1-5", or a name such as @daily`)
-	case fields[0] == "@reboot":
-		return nil, errors.New("@reboot has no ticks")
-	case len(fields) == 5:
-		fields[4] = replaceDaySeven(fields[4])
-	}
-
-	s.wallTicks, err = robfig.ParseStandard("CRON_TZ=UTC " + strings.Join(fields, " "))
+	words := unquote(strings.Fields(expression))
+	zone, fields, err := cutZone(words)
 	if err != nil {
 		return nil, err
 	}
-	if every, ok := s.wallTicks.(robfig.ConstantDelaySchedule); ok {
-		s.interval = every.Delay
-	}
-	s.fixedTime = isFixedTime(fields)
 
-	if s.wallTicks.Next(time.Now()).IsZero() {
-		return nil, errors.New("it matches no date")
+	zonePrefix := ""
+	if len(fields) < len(words) {
+		zonePrefix = words[0] + " "
+		fields = unquote(fields)
 	}
+	s := &Schedule{text: zonePrefix + strings.Join(fields, " "), zone: zone}
+
+	switch {
+	case len(fields) == 0:
+		err = errors.New(`the schedule is missing; write five fields such as "CRON_TZ=UTC 0 9 * * 1-5", or a name such as @daily`)
+	case strings.EqualFold(fields[0], "@every"):
+		s.interval, err = parseInterval(strings.Join(fields[1:], " "))
+	case strings.HasPrefix(fields[0], "@"):
+		s.wallTicks, err = parseName(fields)
+	case len(fields) == 5:
+		s.wallTicks, err = parseFields(fields)
+	default:
+		err = explainFieldCount(zonePrefix, fields)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	s.fixedTime = isFixedTime(fields)
 	return s, nil
+}
+
+// unquote removes a pair of quotes around all fields, which an environment file can leave.
+func unquote(fields []string) []string {
+	text := strings.Join(fields, " ")
+	if len(text) >= 2 && strings.ContainsAny(text[:1], `"'`) && strings.HasSuffix(text, text[:1]) {
+		return strings.Fields(text[1 : len(text)-1])
+	}
+	return fields
+}
+
+// parseInterval parses the duration after @every.
+func parseInterval(text string) (time.Duration, error) {
+	// The CronJob controller accepts any duration in Go's format, and rounds it.
+	if interval, err := time.ParseDuration(text); err == nil {
+		return robfig.Every(interval).Delay, nil
+	}
+
+	interval, err := usertext.ParseDuration(text)
+	if err != nil {
+		return 0, fmt.Errorf("the interval of @every: %q is not a duration; write a number with its unit, such as 30s, 5m, 2h or 1d", text)
+	}
+	if interval < time.Second || interval%time.Second != 0 {
+		return 0, fmt.Errorf("the interval of @every: %q must be a whole number of seconds, and at least 1s", text)
+	}
+	return interval, nil
+}
+
+// parseName parses a name such as @daily.
+func parseName(fields []string) (robfig.Schedule, error) {
+	name := strings.ToLower(fields[0])
+	ticks, err := robfig.ParseStandard("CRON_TZ=UTC " + name)
+	switch {
+	case name == "@reboot":
+		return nil, errors.New("@reboot has no ticks")
+	case err != nil:
+		return nil, fmt.Errorf("unknown name %q; use @hourly, @daily, @weekly, @monthly, @yearly or @every DURATION", fields[0])
+	case len(fields) > 1:
+		return nil, fmt.Errorf("nothing can follow %s; write CRON_TZ=ZONE at the start, and five fields for another time", name)
+	}
+	return ticks, nil
 }
 
 // cutZone returns the time zone of an expression, and its remaining fields.
@@ -70,8 +115,6 @@ func cutZone(fields []string) (*time.Location, []string, error) {
 	}
 	return zone, fields[1:], nil
 }
-
-var dayNames = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
 // replaceDaySeven rewrites the days of the week for the parser, whose week ends on
 // Saturday. In a crontab, Sunday is also 7, and can end a range.
@@ -103,7 +146,7 @@ func replaceDaySeven(field string) string {
 // that: neither its minute nor its hour starts with a wildcard.
 func isFixedTime(fields []string) bool {
 	if strings.HasPrefix(fields[0], "@") {
-		return fields[0] != "@hourly"
+		return !strings.EqualFold(fields[0], "@hourly")
 	}
 	return !strings.ContainsAny(fields[0][:1]+fields[1][:1], "*?")
 }

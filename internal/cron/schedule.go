@@ -12,12 +12,12 @@ type Schedule struct {
 	text string
 	zone *time.Location
 
-	wallTicks robfig.Schedule // in readings of the zone's clock; see wallClock
+	wallTicks robfig.Schedule // in readings of the zone's clock; nil for @every; see wallClock
 	fixedTime bool
 	interval  time.Duration // only for @every
 }
 
-// String returns the expression with single spaces.
+// String returns the expression with single spaces, and without surrounding quotes.
 func (s *Schedule) String() string { return s.text }
 
 // NamesZone reports whether the expression starts with CRON_TZ or TZ.
