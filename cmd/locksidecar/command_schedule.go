@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/locksidecar/locksidecar/internal/base/duration"
 	"github.com/locksidecar/locksidecar/internal/job"
 	"github.com/locksidecar/locksidecar/internal/sidecar"
 )
@@ -14,8 +15,8 @@ const scheduleHelp = `Run CMD once for each tick of a cron expression, however m
 command. It replaces cron in a container. docs/guides/schedule.md is the guide.
 
 EXPRESSION has five fields, or is a name such as @daily or '@every 5m'. It is in
-UTC unless it starts with CRON_TZ=ZONE. CMD runs as under exec --cron, and gets
-the tick in LOCK_RUN_ID.
+UTC unless it starts with CRON_TZ=ZONE, even if TZ is set. docs/expressions.md
+has the syntax. CMD runs as under exec --cron, and gets the tick in LOCK_RUN_ID.
 
 Set --attempts. If CMD fails or its replica dies, the tick then starts again
 after a delay, up to that many times in all. Without the flag, each replica
@@ -49,7 +50,8 @@ func scheduleCommand() *cobra.Command {
 	flags.Int("attempts", 0, "Start a tick at most `N` times (1 to 10) on all replicas together, counting crashes")
 	flags.Var(newDurationValue(""), "retry-delay", "With --attempts, the least time between the first two starts; it then doubles (default 10s)")
 	flags.Var(newDurationValue(""), "max-delay", "Drop a tick that cannot start within DURATION (default: it can start until the next tick)")
-	flags.BoolP("verbose", "v", false, "Report waiting, skips and runs on stderr")
+	flags.Var(newDurationValue(duration.Format(defaultBackgroundWait)), "background-wait", "Time for CMD's background processes to finish after CMD has exited")
+	flags.BoolP("verbose", "v", false, "Report the next tick, waiting, skips and runs on stderr")
 	flags.Bool("direct", false, "Connect to the store directly, without a sidecar")
 	addHoldFlags(cmd)
 	addClientFlags(cmd)
@@ -66,7 +68,7 @@ func runSchedule(cmd *cobra.Command, args []string) error {
 		MaxDelay:       durationFlag(cmd, "max-delay"),
 		RetryDelay:     durationFlag(cmd, "retry-delay"),
 		BreakCommand:   func(flags ...string) string { return suggest(cmd, "break", args[0], flags...) },
-		BackgroundWait: defaultBackgroundWait,
+		BackgroundWait: *durationFlag(cmd, "background-wait"),
 		AllowDaemons:   true,
 		Verbose:        boolFlag(cmd, "verbose"),
 	}

@@ -32,6 +32,24 @@ func (s *Schedule) In(zone *time.Location) *Schedule {
 	return &moved
 }
 
+// DiffersIn reports whether the schedule would have other ticks in another zone. It compares
+// the year after from, because a zone can differ only in summer.
+func (s *Schedule) DiffersIn(zone *time.Location, from time.Time) bool {
+	// Frequent ticks are sampled. This step visits every hour, and each minute in turn.
+	const minStep = 59 * time.Minute
+
+	moved := s.In(zone)
+	end := from.AddDate(1, 0, 0)
+	for t := from; t.Before(end); {
+		tick := s.Next(t)
+		if !tick.Equal(moved.Next(t)) {
+			return true
+		}
+		t = later(tick, t.Add(minStep))
+	}
+	return false
+}
+
 // Latest returns the latest tick that is not after t.
 func (s *Schedule) Latest(t time.Time) time.Time {
 	tick := s.Next(t)
