@@ -46,8 +46,8 @@ type Config struct {
 	// AdoptedGuard records that guard. The stores of one Redlock share it. It may be nil.
 	AdoptedGuard *AdoptedGuard
 
-	// OnlyReads promises that the store is asked for no lock. It then reports the restart
-	// guard, but neither turns it on nor starts its period.
+	// OnlyReads promises that the store is asked for no lock. It then does not turn the
+	// restart guard on.
 	OnlyReads bool
 
 	Log *slog.Logger
