@@ -2,8 +2,14 @@ package job
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
 	"os"
+	"time"
 
+	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
 	"github.com/locksidecar/locksidecar/internal/job/child"
 )
@@ -67,3 +73,122 @@ func (x *idMode) releaseAfterSuccess(key *cli.Stream) {
 		x.logf("the run has ended, but the release of its lock failed: %v", err)
 	}
 }
+
+// errRunLockLost ends the wait for KEY.
+var errRunLockLost = errors.New("the lock of the run was lost")
+
+// keyError is the failure of a start that held KEY@ID to acquire KEY. No other start was running
+// the same ID.
+type keyError struct{ error }
+
+func (e keyError) Unwrap() error { return e.error }
+
+// runLocks are the two locks of a start with a run ID.
+//
+// KEY@ID excludes the same run, and becomes its done record. It comes first, so a start can skip
+// a finished run while another run holds KEY, and only one start per ID waits for KEY. No start
+// waits for KEY@ID while it holds KEY.
+type runLocks struct {
+	run, key *cli.Stream
+
+	// The lease of KEY@ID when KEY was acquired, and its later changes.
+	runLease   child.LeaseUpdate
+	runUpdates <-chan child.LeaseUpdate
+}
+
+// acquireRunLocks holds no lock if it fails.
+func (x *idMode) acquireRunLocks(ctx context.Context) (runLocks, error) {
+	locks, err := x.waitForRunLocks(ctx)
+	for errors.Is(err, errRunLockLost) {
+		locks, err = x.waitForRunLocks(ctx)
+	}
+	if err == nil && x.runID.isObsolete() {
+		_ = x.releaseRun(locks.key, locks.run)
+		go discard(locks.runUpdates)
+		return runLocks{}, expiredRecordError(nil)
+	}
+	return locks, err
+}
+
+func (x *idMode) waitForRunLocks(ctx context.Context) (runLocks, error) {
+	run, err := x.waitWithParameters(ctx, x.runParameters())
+	if err != nil {
+		return runLocks{}, err
+	}
+
+	runUpdates := watchLease(run)
+	leaseCtx, stopFollowing := followLease(ctx, runUpdates, errRunLockLost)
+	key, err := x.waitForKey(leaseCtx)
+	runLease, held := stopFollowing()
+
+	if err == nil && !held {
+		_ = x.release(key, false)
+		err = errRunLockLost
+	}
+	if err != nil {
+		_ = x.release(run, false)
+		go discard(runUpdates)
+		return runLocks{}, keyError{err}
+	}
+	return runLocks{run: run, key: key, runLease: runLease, runUpdates: runUpdates}, nil
+}
+
+func (x *idMode) waitForKey(ctx context.Context) (*cli.Stream, error) {
+	if x.beforeKey != nil {
+		if err := x.beforeKey(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return x.waitWithParameters(ctx, x.keyParameters())
+}
+
+// waitWithParameters acquires one of the locks.
+func (x *idMode) waitWithParameters(ctx context.Context, parameters url.Values) (*cli.Stream, error) {
+	policy := x.runID.waitPolicy(x.Wait, x.began)
+	return x.waitWithProgress(ctx, policy, func(ctx context.Context, wait time.Duration) (*cli.Stream, error) {
+		return x.requestWith(ctx, parameters, wait)
+	})
+}
+
+// runParameters returns the parameters for KEY@ID. --max-hold, --limit and --shared apply only to KEY.
+func (x *idMode) runParameters() url.Values {
+	parameters := withDefaultNote(x.Parameters, x.runID.scheduleNote())
+	parameters.Set("id", x.runID.id)
+	parameters.Set("max_hold", "0")
+	parameters.Del("limit")
+	parameters.Del("shared")
+	if x.AtMostOnce {
+		parameters.Set("note", api.NoteOfAttempt(parameters.Get("note")))
+	}
+	return parameters
+}
+
+func (x *idMode) keyParameters() url.Values {
+	return withDefaultNote(x.Parameters, DefaultKeyNote(x.runID.id))
+}
+
+// DefaultKeyNote returns the note with which a run holds KEY, unless exec has --note.
+func DefaultKeyNote(id string) string { return truncateNote("run " + id) }
+
+func withDefaultNote(parameters url.Values, note string) url.Values {
+	parameters = maps.Clone(parameters)
+	if !parameters.Has("note") && note != "" {
+		parameters.Set("note", note)
+	}
+	return parameters
+}
+
+func truncateNote(note string) string {
+	return fmt.Sprintf("%.*s", api.MaxNoteLength, api.Printable(note))
+}
+
+// releaseRun releases both locks without a record, and returns the result for KEY. KEY goes
+// first, so that the start that takes over finds it free.
+func (x *idMode) releaseRun(key, run *cli.Stream) error {
+	keyErr := x.release(key, false)
+	_ = x.release(run, false) // at worst, it expires
+	return keyErr
+}
+
+// isDone reports whether an acquire request has found the run's done record.
+func isDone(err error) bool { return cli.Code(err) == "done" }
