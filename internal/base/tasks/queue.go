@@ -1,6 +1,6 @@
-// Package schedule runs tasks at given times with bounded concurrency. Renewals
+// Package tasks runs tasks at given times with bounded concurrency. Renewals
 // and release retries each have their own Queue.
-package schedule
+package tasks
 
 import (
 	"container/heap"
