@@ -82,10 +82,15 @@ func (h History) judgeLossReport(c Claim, logged []LoggedLoss) string {
 		return ""
 	case seenCause != "" && !killed && seenCause != strings.Replace(logged[0].Cause, "broken", "taken", 1):
 		return "was reported to its client with the cause " + seenCause
-	case !c.canBeLostBy(logged[0], faults):
+	case !c.canBeLostBy(logged[0], faults, h.isNearFault(c)):
 		return "met nothing that explains its cause"
 	}
 	return ""
+}
+
+// isNearFault reports whether a fault other than a break has met a claim, or has just preceded it.
+func (h History) isNearFault(c Claim) bool {
+	return slices.ContainsFunc(h.faultsDuring(c, c.lifetime().widen(recoveryTime, 0)), func(f Fault) bool { return f.Effect != Breaks })
 }
 
 // seenLoss reports whether the client learned that it had lost the lock. The cause of exec's
@@ -106,7 +111,7 @@ func (c Claim) endedWell() bool {
 	})
 }
 
-func (c Claim) canBeLostBy(loss LoggedLoss, fs faults) bool {
+func (c Claim) canBeLostBy(loss LoggedLoss, fs faults, nearFault bool) bool {
 	// A break alone must never look like a failure, which would raise an alert.
 	failed := slices.ContainsFunc(fs, func(f Fault) bool {
 		return f.Effect != Breaks && (f.Impact > Harmless || f.Effect != NoEffect)
@@ -122,10 +127,10 @@ func (c Claim) canBeLostBy(loss LoggedLoss, fs faults) bool {
 	case "gone", "taken":
 		return failed
 	case "expired": // also of a lock that its client did not renew or refer to
-		// While a renewal is late, a command can end before exec must stop it, and its release
-		// arrive after that time.
-		renewalWasDue := c.Exec && loss.HeldFor > c.TTL/3
-		return failed || !c.endedWell() || renewalWasDue
+		// While a fault delays a renewal, a command can end before exec must stop it, and its
+		// release arrive after that time.
+		renewalWasLate := c.Exec && loss.HeldFor > c.TTL/3 && nearFault
+		return failed || !c.endedWell() || renewalWasLate
 	}
 	return false // no client releases by force
 }

@@ -45,7 +45,9 @@ func lossExamples() map[string][]example {
 			{"a takeover logged as a break", lostBy("taken").under(Outage, LosesData, 2, 3).logging("broken"), true},
 			{"a release logged as a loss", of(grant(1, 1, release(2))).logging("expired"), true},
 			{"exec's release logged as a loss", succeededAfter(time.Second), true},
-			{"exec's release during a late renewal", succeededAfter(8 * time.Second), false},
+			{"exec's release during a late renewal", succeededAfter(8*time.Second).under(Harmless, NoEffect, 2, 3), false},
+			{"the same without a fault", succeededAfter(8 * time.Second), true},
+			{"the same long before a fault", succeededAfter(8*time.Second).under(Harmless, NoEffect, 15, 16), true},
 			{"not counted", History{LossReports: []LossReport{{LastLogged: map[string]int{"gone": 1}}}}, true},
 		},
 	}
