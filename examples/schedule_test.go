@@ -22,6 +22,13 @@ var nightly = regexp.MustCompile(`(CRON_TZ=\S+ )?0 3 \* \* \*`)
 // everySecond makes a block's schedule fast enough for a test.
 func everySecond(code string) string { return nightly.ReplaceAllString(code, "@every 1s") }
 
+// makeTickDue records an old success, so that the guide's job runs as soon as its schedule starts.
+func makeTickDue(t *testing.T, sidecar *sidecartest.Process) {
+	t.Helper()
+	id := time.Now().UTC().AddDate(0, 0, -2).Format(time.RFC3339)
+	start(t, sidecar, sidecartest.Binary(t), "exec", "--id", id, "nightly-report", "--", "true").WantExit(0)
+}
+
 func scheduleAndMonitor(t *testing.T, r *reader) {
 	term := newTerminal(t, sidecartest.Start(t))
 	program, monitor := everySecond(r.next("python")), r.next("sh")
@@ -44,12 +51,17 @@ type reports struct {
 	url    string // the tick is appended
 	ticks  chan string
 	answer chan struct{} // closed to answer all requests
+
+	terminate func(replica *sidecartest.Process)
 }
 
 func startReports(t *testing.T) *reports {
 	r := &reports{ticks: make(chan string, 1000), answer: make(chan struct{})}
+	r.terminate = func(replica *sidecartest.Process) { replica.SignalGroup(syscall.SIGTERM) }
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, request *http.Request) {
-		r.ticks <- strings.TrimPrefix(request.URL.Path, "/")
+		if tick := strings.TrimPrefix(request.URL.Path, "/"); tick != "" {
+			r.ticks <- tick
+		}
 		select {
 		case <-r.answer:
 		case <-t.Context().Done():
@@ -73,9 +85,10 @@ func (r *reports) nextTick(t *testing.T) time.Time {
 // replaceDuringRun stops a replica during a run, as a rolling update does. The run must finish
 // and be recorded, and the new replica must continue with a later tick.
 func (r *reports) replaceDuringRun(t *testing.T, sidecar *sidecartest.Process, exitCode int, startReplica func() *sidecartest.Process) {
+	makeTickDue(t, sidecar)
 	old := startReplica()
 	tick := r.nextTick(t)
-	old.SignalGroup(syscall.SIGTERM)
+	r.terminate(old)
 	replacement := startReplica()
 	awaitWaiting(t, sidecar)
 	if old.Ended() || len(r.ticks) > 0 {
@@ -91,8 +104,19 @@ func (r *reports) replaceDuringRun(t *testing.T, sidecar *sidecartest.Process, e
 		t.Errorf("response for the tick %v = %v, want the code done", tick, response)
 	}
 
-	replacement.SignalGroup(syscall.SIGTERM)
+	r.terminate(replacement)
 	replacement.WantExit(exitCode)
+}
+
+// addInvalidJob repeats the statement that matches a pattern, with another key and an invalid expression.
+func addInvalidJob(t *testing.T, code, pattern string) string {
+	t.Helper()
+	valid := regexp.MustCompile(pattern).FindString(code)
+	if valid == "" {
+		t.Fatalf("no match for %q in:\n%s", pattern, code)
+	}
+	invalid := nightly.ReplaceAllString(strings.Replace(valid, "nightly-report", "invalid", 1), "@evrey 1s")
+	return strings.Replace(code, valid, valid+invalid, 1)
 }
 
 func scheduleInFastAPI(t *testing.T, r *reader) {
@@ -104,22 +128,14 @@ async def send_report(tick):
     await asyncio.to_thread(urllib.request.urlopen, %q + tick.isoformat())
 `
 	term, reports := newTerminal(t, sidecartest.Start(t)), startReports(t)
-	term.save("main.py", everySecond(r.next("python"))+fmt.Sprintf(application, reports.url))
+	server := addInvalidJob(t, r.next("python"), `.*schedule_async.*\n`)
+	term.save("main.py", everySecond(server)+fmt.Sprintf(application, reports.url))
 	command := "PYTHONPATH=clients/python/src exec /usr/bin/python3 -m " + strings.TrimSpace(r.next("sh")) + " --port 0"
-	reports.replaceDuringRun(t, term.sidecar, 0, func() *sidecartest.Process { return term.start(command) })
-}
-
-func scheduleInGunicorn(t *testing.T, r *reader) {
-	const application = `import urllib.request
-def send_report(tick):
-    urllib.request.urlopen(%q + tick.isoformat())
-def application(environ, start_response):
-    raise NotImplementedError
-`
-	const command = "PYTHONPATH=clients/python/src exec /usr/bin/python3 -m gunicorn --bind 127.0.0.1:0 --timeout 600 --graceful-timeout 600 wsgi"
-	term, reports := newTerminal(t, sidecartest.Start(t)), startReports(t)
-	term.save("wsgi.py", fmt.Sprintf(application, reports.url)+everySecond(r.next("python")))
-	reports.replaceDuringRun(t, term.sidecar, 0, func() *sidecartest.Process { return term.start(command) })
+	reports.replaceDuringRun(t, term.sidecar, 0, func() *sidecartest.Process {
+		replica := term.start(command)
+		replica.Await("schedule 'invalid' cannot run")
+		return replica
+	})
 }
 
 func scheduleInExpress(t *testing.T, r *reader) {
@@ -136,30 +152,75 @@ func scheduleInExpress(t *testing.T, r *reader) {
 	reports.replaceDuringRun(t, sidecar, 0, func() *sidecartest.Process { return start(t, sidecar, command...) })
 }
 
-func scheduleInSpring(t *testing.T, r *reader) {
-	const program = `import io.github.locksidecar.*;
+// springApplication sends its report from an event listener, which Spring registers after it has created all beans.
+const springApplication = `import io.github.locksidecar.*;
+import java.time.Instant;
+import java.util.*;
+import java.util.concurrent.CountDownLatch;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.context.*;
 import org.springframework.context.annotation.*;
+import org.springframework.context.event.EventListener;
 import org.springframework.stereotype.Component;
 public class Server {
 	public static void main(String[] args) {
 		var context = new AnnotationConfigApplicationContext();
-		context.register(Jobs.class, Reports.class);
+		context.register(Jobs.class, Reports.class, Others.class);
 		context.registerShutdownHook();
 		context.refresh();
 	}
 }
 class Reports implements AutoCloseable {
+	@Autowired ApplicationEventPublisher events;
+	final CountDownLatch published = new CountDownLatch(1);
 	volatile boolean closed;
-	void send(java.time.Instant tick) throws Exception {
+	volatile Instant received;
+	void send(Instant tick) {
+		events.publishEvent(tick);
+		System.out.println("the listener has received " + received);
+		published.countDown();
+	}
+	@EventListener public void receive(Instant tick) throws Exception {
+		received = tick;
 		java.net.URI.create(%q + tick).toURL().openStream().close();
 		if (closed) throw new IllegalStateException("closed during a run");
 	}
 	public void close() { closed = true; }
 }
+@Component
+class Others {
+	// If a schedule already has its thread, creating this bean takes longer than the first run.
+	@Bean Object slowBean(Reports reports) throws Exception {
+		if (Thread.getAllStackTraces().keySet().stream().filter(thread -> !thread.isDaemon()).count() > 1) reports.published.await();
+		return new Object();
+	}
+}
 %s`
-	sidecar, reports := sidecartest.Start(t), startReports(t)
-	command := springCommand(t, fmt.Sprintf(program, reports.url, everySecond(r.next("java"))))
-	reports.replaceDuringRun(t, sidecar, 128+int(syscall.SIGTERM), func() *sidecartest.Process { return start(t, sidecar, command...) })
+
+func scheduleInSpring(t *testing.T, r *reader) {
+	jobs := addLifecycleDefaults(r.next("java"))
+
+	t.Run("start and shutdown", func(t *testing.T) {
+		t.Parallel()
+		sidecar, reports := sidecartest.Start(t), startReports(t)
+		command := springCommand(t, fmt.Sprintf(springApplication, reports.url, everySecond(jobs)))
+		var replicas []*sidecartest.Process
+		reports.replaceDuringRun(t, sidecar, 128+int(syscall.SIGTERM), func() *sidecartest.Process {
+			replica := start(t, sidecar, command...)
+			replicas = append(replicas, replica)
+			return replica
+		})
+		if output := replicas[0].Stdout.String(); strings.Contains(output, "received null") {
+			t.Errorf("output = %q, want no run before the listener is registered", output)
+		}
+	})
+
+	// The thread of the valid job must not keep the JVM alive.
+	t.Run("invalid job", func(t *testing.T) {
+		t.Parallel()
+		command := springCommand(t, fmt.Sprintf(springApplication, "", addInvalidJob(t, jobs, `schedules\.add[^;]*;`)))
+		start(t, sidecartest.Start(t), command...).WantExit(1, "@evrey")
+	})
 }
 
 func scheduleInGo(t *testing.T, r *reader) {

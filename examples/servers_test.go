@@ -36,16 +36,19 @@ public class Server {
 }
 %s`
 
-	// Debian's Spring is older than 5.1, which added these defaults.
-	const defaults = `implements SmartLifecycle {
-	public boolean isAutoStartup() { return true; }
-	public int getPhase() { return Integer.MAX_VALUE; }
-	public void stop(Runnable callback) { stop(); callback.run(); }`
-
-	bean := strings.Replace(r.next("java"), "implements SmartLifecycle {", defaults, 1)
+	bean := addLifecycleDefaults(r.next("java"))
 	sidecar := sidecartest.Start(t)
 	command := springCommand(t, fmt.Sprintf(program, bean))
 	handOver(t, sidecar, 128+int(syscall.SIGTERM), func() *sidecartest.Process { return start(t, sidecar, command...) })
+}
+
+// addLifecycleDefaults adapts a SmartLifecycle to Debian's Spring, which lacks the default methods of 5.1.
+func addLifecycleDefaults(class string) string {
+	const defaults = `{
+	public boolean isAutoStartup() { return true; }
+	public int getPhase() { return Integer.MAX_VALUE; }
+	public void stop(Runnable callback) { stop(); callback.run(); }`
+	return strings.Replace(class, "{", defaults, 1)
 }
 
 // springCommand compiles the class Server with Spring and the Java client, and returns its command.
