@@ -156,7 +156,6 @@ func scheduleInExpress(t *testing.T, r *reader) {
 const springApplication = `import io.github.locksidecar.*;
 import java.time.Instant;
 import java.util.*;
-import java.util.concurrent.CountDownLatch;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.*;
 import org.springframework.context.annotation.*;
@@ -172,16 +171,9 @@ public class Server {
 }
 class Reports implements AutoCloseable {
 	@Autowired ApplicationEventPublisher events;
-	final CountDownLatch published = new CountDownLatch(1);
 	volatile boolean closed;
-	volatile Instant received;
-	void send(Instant tick) {
-		events.publishEvent(tick);
-		System.out.println("the listener has received " + received);
-		published.countDown();
-	}
+	void send(Instant tick) { events.publishEvent(tick); }
 	@EventListener public void receive(Instant tick) throws Exception {
-		received = tick;
 		java.net.URI.create(%q + tick).toURL().openStream().close();
 		if (closed) throw new IllegalStateException("closed during a run");
 	}
@@ -189,9 +181,10 @@ class Reports implements AutoCloseable {
 }
 @Component
 class Others {
-	// If a schedule already has its thread, creating this bean takes longer than the first run.
-	@Bean Object slowBean(Reports reports) throws Exception {
-		if (Thread.getAllStackTraces().keySet().stream().filter(thread -> !thread.isDaemon()).count() > 1) reports.published.await();
+	// Whether an early run loses its event is a race, so look for the schedule's thread too.
+	@Bean Object lastBean() {
+		long threads = Thread.getAllStackTraces().keySet().stream().filter(thread -> !thread.isDaemon()).count();
+		if (threads > 1) throw new IllegalStateException("the schedule has started before the last bean was created");
 		return new Object();
 	}
 }
@@ -204,15 +197,7 @@ func scheduleInSpring(t *testing.T, r *reader) {
 		t.Parallel()
 		sidecar, reports := sidecartest.Start(t), startReports(t)
 		command := springCommand(t, fmt.Sprintf(springApplication, reports.url, everySecond(jobs)))
-		var replicas []*sidecartest.Process
-		reports.replaceDuringRun(t, sidecar, 128+int(syscall.SIGTERM), func() *sidecartest.Process {
-			replica := start(t, sidecar, command...)
-			replicas = append(replicas, replica)
-			return replica
-		})
-		if output := replicas[0].Stdout.String(); strings.Contains(output, "received null") {
-			t.Errorf("output = %q, want no run before the listener is registered", output)
-		}
+		reports.replaceDuringRun(t, sidecar, 128+int(syscall.SIGTERM), func() *sidecartest.Process { return start(t, sidecar, command...) })
 	})
 
 	// The thread of the valid job must not keep the JVM alive.
