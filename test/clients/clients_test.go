@@ -31,6 +31,7 @@ var scenarios = []struct {
 	{"delayed_grant", delayedGrant},
 	{"clocks_disagree", clocksDisagree},
 	{"paused_during_wait", pausedDuringWait},
+	{"paused_beyond_ttl_during_wait", pausedBeyondTTLDuringWait},
 
 	// Leaving the block reports any loss, and does not hide the work's error.
 	{"loss_found_on_release", lossFoundOnRelease},

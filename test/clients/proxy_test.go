@@ -41,6 +41,18 @@ func changeRequests(change func(*url.URL)) func(*httputil.ReverseProxy) {
 func dropRenewals(proxy *httputil.ReverseProxy) { keepFirstEvent(proxy, strings.NewReplacer()) }
 
 func keepFirstEvent(proxy *httputil.ReverseProxy, changes *strings.Replacer) {
+	filterStreams(proxy, func(out io.Writer, lines *bufio.Scanner) {
+		for lines.Scan() {
+			_, _ = changes.WriteString(out, lines.Text()+"\n")
+			if lines.Text() == "" {
+				out = io.Discard
+			}
+		}
+	})
+}
+
+// filterStreams makes a proxy pass the stream of each grant through a function.
+func filterStreams(proxy *httputil.ReverseProxy, filter func(out io.Writer, lines *bufio.Scanner)) {
 	proxy.ModifyResponse = func(response *http.Response) error {
 		if response.StatusCode != http.StatusCreated {
 			return nil
@@ -52,14 +64,7 @@ func keepFirstEvent(proxy *httputil.ReverseProxy, changes *strings.Replacer) {
 		go func() {
 			defer writer.Close()
 			defer body.Close()
-
-			var out io.Writer = writer
-			for lines := bufio.NewScanner(body); lines.Scan(); {
-				_, _ = changes.WriteString(out, lines.Text()+"\n")
-				if lines.Text() == "" {
-					out = io.Discard
-				}
-			}
+			filter(writer, bufio.NewScanner(body))
 		}()
 		return nil
 	}

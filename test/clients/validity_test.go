@@ -1,6 +1,9 @@
 package clients
 
 import (
+	"bufio"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httputil"
 	"strings"
@@ -100,4 +103,36 @@ func clocksDisagree(t *trial) {
 	pause(t.T, s.pid)
 	verify.Eventually(t, "the validity has ended", func() bool { return clock.BootTime().Milliseconds() >= validUntilMS })
 	a.send("check").want("checked", "held=false")
+}
+
+// The grant and its renewals are unread, and the oldest of them have expired. The proxy spaces
+// them, so that the client acts on each one.
+func pausedBeyondTTLDuringWait(t *trial) {
+	s := startSidecar(t.T)
+	resumed := make(chan struct{})
+	d := t.driver(s.proxy(func(proxy *httputil.ReverseProxy) {
+		filterStreams(proxy, func(out io.Writer, lines *bufio.Scanner) {
+			select {
+			case <-resumed:
+			case <-t.Context().Done():
+			}
+			for lines.Scan() {
+				fmt.Fprintln(out, lines.Text())
+				time.Sleep(30 * time.Millisecond)
+			}
+		})
+	}))
+	a := s.grantAfterWait(d, 0, "ttl_ms=6000")
+
+	var first grant
+	verify.Eventually(t, "the first renewal has expired", func() bool {
+		s.decode(s.Call("GET", lockPath("k")).Body, &first)
+		return first.HeldForMS > 9000
+	})
+	close(resumed)
+
+	a.want("entered")
+	renewals := s.wantHeld("k", a.token).Renewals
+	s.awaitGrant("k", a.token, "the lock is renewed twice", func(g grant) bool { return g.Renewals > renewals+1 })
+	a.leave()
 }

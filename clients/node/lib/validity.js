@@ -22,6 +22,7 @@ class Validity {
     this.margin = Math.min(MAX_MARGIN_MS, grant.valid_for_ms / 10);
     this.offset = Infinity;
     this.measuredAt = readAt;
+    this.writtenAt = -Infinity;
     /** When the work must be told to stop: shortly before the validity ends. */
     this.deadline = 0;
     this.observe(grant, readAt);
@@ -33,6 +34,9 @@ class Validity {
    */
   observe({ valid_for_ms: validFor, valid_until_boottime_ms: validUntil }, readAt) {
     if (!Number.isFinite(validFor) || !Number.isFinite(validUntil)) return;
+    // After a pause, the stream has events that are older than the GET. Rounding accounts for 1 ms.
+    if (validUntil - validFor < this.writtenAt - 1) return;
+    this.writtenAt = validUntil - validFor;
 
     const drift = Math.abs(readAt - this.measuredAt) * MAX_DRIFT;
     this.offset = Math.min(readAt - (validUntil - validFor), this.offset + drift);

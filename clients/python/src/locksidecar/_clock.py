@@ -35,17 +35,27 @@ class Validity:
         self._margin: float = min(MAX_MARGIN, grant["valid_for_ms"] / 1000 / 10)
         self._offset = math.inf
         self._measured_at = received_at
+        self._written_at = sidecar_time(grant)
         self.deadline = 0.0
         """When to signal the loss: shortly before the validity ends."""
         self.observe(grant, received_at)
 
     def deadline_of(self, message: dict[str, Any]) -> float:
+        if self._is_outdated(message):
+            return self.deadline
         valid_until: float = message["valid_until_boottime_ms"] / 1000
         return valid_until + self._offset - self._margin
 
     def observe(self, message: dict[str, Any], received_at: float) -> None:
+        if self._is_outdated(message):
+            return
+        self._written_at = sidecar_time(message)
         drift = abs(received_at - self._measured_at) * MAX_DRIFT
 
         self._offset = min(received_at - sidecar_time(message), self._offset + drift)
         self._measured_at = received_at
         self.deadline = self.deadline_of(message)
+
+    def _is_outdated(self, message: dict[str, Any]) -> bool:
+        """After a pause, the stream has events that are older than the GET. Rounding accounts for 1 ms."""
+        return round((self._written_at - sidecar_time(message)) * 1000) > 1

@@ -19,6 +19,7 @@ final class Validity {
 
   private double offset = Double.POSITIVE_INFINITY;
   private double measuredAt;
+  private double writtenAt = Double.NEGATIVE_INFINITY; // on the sidecar's clock
   private double deadline;
 
   Validity(Json grant, double readAt) {
@@ -38,6 +39,12 @@ final class Validity {
     if (validFor.isEmpty() || validUntil.isEmpty()) {
       return;
     }
+
+    // After a pause, the stream has events that are older than the GET. Rounding accounts for 1 ms.
+    if (sidecarTime(message) < writtenAt - 1) {
+      return;
+    }
+    writtenAt = sidecarTime(message);
 
     double drift = Math.abs(readAt - measuredAt) * MAX_DRIFT;
     offset = Math.min(readAt - sidecarTime(message), offset + drift);
