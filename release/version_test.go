@@ -22,7 +22,7 @@ func TestVersionsAgree(t *testing.T) {
 		{"charts/locksidecar-lib/Chart.yaml", `^appVersion: (.*)`},
 		{"clients/java/pom.xml", `^  <version>(.*)</version>`},
 		{"clients/node/package.json", `^  "version": "(.*)"`},
-		{"docs/development.md", `^version=(.*)`},
+		{"docs/deploy/install.md", `^version=(.*)`},
 		{"docs/openapi.yaml", `^  version: (.*)`},
 	} {
 		match := regexp.MustCompile("(?m)" + tt.pattern).FindStringSubmatch(string(must(os.ReadFile("../" + tt.file))))
