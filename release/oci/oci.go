@@ -7,9 +7,11 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 	"testing/fstest"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -55,14 +57,19 @@ func Image(architecture string, config v1.Config, files fstest.MapFS) (v1.Image,
 // Locksidecar builds the same image as the Dockerfile, from a compiled binary. The
 // working directory must be a direct subdirectory of the repository.
 func Locksidecar(architecture, binary, version, commit string) (v1.Image, error) {
-	files := fstest.MapFS{}
+	certificates, err := rootCertificates(os.DirFS("/"))
+	if err != nil {
+		return nil, err
+	}
+
+	files := fstest.MapFS{
+		"etc/ssl/certs/ca-certificates.crt": {Data: certificates, Mode: 0o644},
+	}
 	for _, dir := range []string{"etc", "etc/ssl", "etc/ssl/certs"} {
 		files[dir] = &fstest.MapFile{Mode: fs.ModeDir | 0o755}
 	}
 
-	for to, from := range map[string]string{
-		"etc/ssl/certs/ca-certificates.crt": "/etc/ssl/certs/ca-certificates.crt", "etc/passwd": "../tools/passwd", "locksidecar": binary,
-	} {
+	for to, from := range map[string]string{"etc/passwd": "../tools/passwd", "locksidecar": binary} {
 		content, err := os.ReadFile(from)
 		if err != nil {
 			return nil, err
@@ -85,4 +92,22 @@ func Locksidecar(architecture, binary, version, commit string) (v1.Image, error)
 			"org.opencontainers.image.revision":    commit,
 		},
 	}, files)
+}
+
+// rootCertificates reads the certificate bundle from the file system of a host.
+func rootCertificates(host fs.FS) ([]byte, error) {
+	paths := []string{
+		"etc/ssl/certs/ca-certificates.crt",                // Debian, Alpine, Arch
+		"etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", // Fedora, RHEL
+		"etc/ssl/ca-bundle.pem",                            // openSUSE
+		"etc/ssl/cert.pem",                                 // macOS
+	}
+	for _, path := range paths {
+		bundle, err := fs.ReadFile(host, path)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return bundle, err
+		}
+	}
+	return nil, fmt.Errorf("the image needs root certificates, but none of /%s exists; install ca-certificates, or use docker build",
+		strings.Join(paths, ", /"))
 }
