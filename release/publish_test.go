@@ -32,7 +32,8 @@ func startRehearsal(t *testing.T, tag string) rehearsal {
 		git read-tree main
 		git add --all
 		git commit --quiet --allow-empty --message='Add the working tree'
-		git tag --annotate --message="$2" "$2"`, "sh", r.remote, tag)
+		git tag --annotate --message="$2" "$2"
+		git tag "client/$2"`, "sh", r.remote, tag)
 	return r
 }
 
@@ -117,20 +118,17 @@ func (r rehearsal) testMistakesPublishNothing(t *testing.T, clone string) {
 	refuses("declares version", "GITHUB_REF_NAME=v99.0.0")
 	refuses("invalid username/password", "GITHUB_TOKEN=wrong")
 
-	r.git(t, "tag", "client/"+r.tag, "main~")
-	refuses("release the next version")
-	r.git(t, "tag", "--delete", "client/"+r.tag)
-
 	tagObject := r.git(t, "rev-parse", r.tag)
 	r.git(t, "tag", "--force", r.tag, "main~")
 	refuses("origin does not have this tag")
 
 	u := r.user(t, clone)
 	u.run("git", "commit", "--quiet", "--allow-empty", "--message=Move the tag")
-	u.run("git", "push", "--quiet", "--force", "origin", "HEAD:refs/tags/"+r.tag)
+	u.run("git", "push", "--quiet", "--force", "origin", "HEAD:refs/tags/"+r.tag, "HEAD:refs/tags/client/"+r.tag)
 	refuses("were not built from the commit")
 	u.run("git", "reset", "--quiet", "HEAD~")
 	r.git(t, "update-ref", "refs/tags/"+r.tag, tagObject)
+	r.git(t, "tag", "--force", "client/"+r.tag, "main")
 
 	u.run("mv", "dist/locksidecar-linux-arm64", "dist/moved")
 	refuses("do not match SHA256SUMS")
@@ -162,7 +160,6 @@ func (r rehearsal) testBrokenSteps(t *testing.T, clone string) {
 		{"push the charts", inRegistry("/charts/locksidecar-lib/"), "the registry is broken"},
 		{"create the draft", withFile(r.releaseDir, "fail-create", ""), "create is broken"},
 		{"upload the files", withFile(r.releaseDir, "fail-upload", ""), "upload is broken"},
-		{"tag the client", withFile(r.remote, "hooks/pre-receive", "#!/bin/sh\nexit 1\n"), "hook declined"},
 		{"publish the draft", withFile(r.releaseDir, "fail-edit", ""), "edit is broken"},
 	} {
 		t.Run(step.name, func(t *testing.T) {

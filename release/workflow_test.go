@@ -25,6 +25,24 @@ func TestEachJobHasTheHistory(t *testing.T) {
 	}
 }
 
+// wantInJob checks that a job of the workflow contains each text.
+func wantInJob(t *testing.T, name string, texts ...string) {
+	t.Helper()
+	workflow := string(must(os.ReadFile("../.github/workflows/ci.yml")))
+	job := regexp.MustCompile(`\n  ` + name + `:\n(?: {4}.*\n)*`).FindString(workflow)
+	for _, text := range texts {
+		if !strings.Contains(job, text) {
+			t.Errorf("the job %s lacks %q", name, text)
+		}
+	}
+}
+
+func TestTagIsCheckedBeforeTheSuites(t *testing.T) {
+	wantInJob(t, "preflight", "run: tools/check-tag")
+	wantInJob(t, "full", "needs: preflight")
+	wantInJob(t, "e2e", "needs: preflight")
+}
+
 // runCI runs .ci/run with a make that only records its targets, and fails for one of them.
 func runCI(t *testing.T, failing string, args ...string) (targets []string, output string, err error) {
 	t.Helper()
