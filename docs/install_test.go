@@ -13,7 +13,7 @@ func TestManualNamesThePublishedCharts(t *testing.T) {
 		t.Fatalf("the workflow pushes charts to %q, want one registry", registries)
 	}
 	owner := captures(`module github.com/([^/]+)/`, readFile(t, "go.mod"))[0]
-	registry := "oci://" + registries[0] + "/" + owner + "/charts" // make test-release installs from this path
+	registry := "oci://" + registries[0] + "/" + strings.ToLower(owner) + "/charts" // make test-release installs from this path
 
 	got := captures("`(oci://[^`]+)`", readFile(t, "docs/deploy/install.md"))
 	want := []string{registry + "/locksidecar", registry + "/locksidecar-lib"}

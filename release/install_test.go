@@ -94,7 +94,7 @@ func (r release) addGoClientFromClone(u user) {
 func (r release) upgradeGoClient(u user) {
 	u.dir = u.TempDir()
 	u.writeFile("go.mod", "module example.com/worker\n\ngo 1.26.0\n")
-	u.writeFile("main.go", run(u.T, "git", "-c", "safe.directory=*", "show", singleModuleCommit+":examples/go/worker/main.go"))
+	u.writeFile("main.go", r.git(u.T, "show", "v0.4.0:examples/go/worker/main.go"))
 	u.run("go", "get", module+"/client@v0.4.0")
 	u.takeLock("go", "run", ".", "before-upgrade", "1")
 
@@ -110,7 +110,14 @@ func (r release) upgradeGoClient(u user) {
 // so that the real one never has a release that was not published.
 func (r release) goEnvironment(t *testing.T) []string {
 	run(t, "go", "-C", "..", "mod", "download")
-	r.git(t, "tag", "v0.4.0", singleModuleCommit) // for upgradeGoClient
+
+	// upgradeGoClient needs version 0.4.0 under the current module path.
+	old := r.user(t, t.TempDir())
+	old.run("git", "clone", "--quiet", "--no-checkout", r.remote, ".")
+	old.run("git", "checkout", "--quiet", singleModuleCommit)
+	run(t, "../tools/rename", repository, old.dir)
+	old.run("git", "commit", "--quiet", "--all", "--allow-empty", "--message=Rename the repository")
+	old.run("git", "push", "--quiet", "origin", "HEAD:refs/tags/v0.4.0")
 
 	return []string{
 		"GIT_ALLOW_PROTOCOL=file",

@@ -10,7 +10,10 @@ import (
 	"testing"
 )
 
-const repository = "locksidecar/locksidecar"
+var (
+	repository = strings.TrimPrefix(module, "github.com/")
+	imagePath  = strings.ToLower(repository)
+)
 
 // rehearsal is what a release is published to: a registry, a bare git repository, and
 // a directory in place of GitHub's releases.
@@ -156,7 +159,7 @@ func (r rehearsal) testBrokenSteps(t *testing.T, clone string) {
 		want    string
 	}{
 		{"list the releases", withFile(r.releaseDir, "fail-api", ""), "api is broken"},
-		{"push the image", inRegistry(repository + "/manifests/" + r.tag[1:]), "the registry is broken"},
+		{"push the image", inRegistry(imagePath + "/manifests/" + r.tag[1:]), "the registry is broken"},
 		{"push the charts", inRegistry("/charts/locksidecar-lib/"), "the registry is broken"},
 		{"create the draft", withFile(r.releaseDir, "fail-create", ""), "create is broken"},
 		{"upload the files", withFile(r.releaseDir, "fail-upload", ""), "upload is broken"},

@@ -3,6 +3,7 @@ package main
 import (
 	"net/http"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,10 +17,10 @@ import (
 // publicRegistry is where the workflow publishes, and where the charts expect the image.
 const publicRegistry = "ghcr.io"
 
-func (r release) image(tag string) string { return r.registry.host + "/" + repository + ":" + tag }
+func (r release) image(tag string) string { return r.registry.host + "/" + imagePath + ":" + tag }
 
 func (r release) chart(name string) string {
-	return "oci://" + r.registry.host + "/locksidecar/charts/" + name
+	return "oci://" + r.registry.host + "/" + path.Dir(imagePath) + "/charts/" + name
 }
 
 // testPullImage checks that both tags have the image of the release's archive, with all platforms.
@@ -76,7 +77,7 @@ func (r release) testInstallChart(t *testing.T) {
 	u.run(helm, "install", "locksidecar", r.chart("locksidecar"), "--version", r.version, "--namespace", namespace.Name,
 		"--set", "store.type=kubernetes,store.kubernetes.namespaces={"+namespace.Name+"}")
 
-	want := []string{publicRegistry + "/" + repository + ":" + r.tag}
+	want := []string{publicRegistry + "/" + imagePath + ":" + r.tag}
 	var got []string
 	var err error
 	if !verify.Poll(time.Minute, 100*time.Millisecond, func() bool {

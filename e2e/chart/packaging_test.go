@@ -23,7 +23,7 @@ func TestVersionsAgree(t *testing.T) {
 	}
 	want, _, _ := strings.Cut(strings.TrimPrefix(binary.Version, "v"), "-")
 
-	const image = `locksidecar/locksidecar:(\S+)`
+	const image = `ghcr.io/locksidecar/locksidecar:(\S+)`
 	for path, pattern := range map[string]string{
 		"charts/locksidecar/Chart.yaml":          `(?m)^ *(?:version|appVersion): (\S+)`,
 		"charts/locksidecar-lib/Chart.yaml":      `(?m)^(?:version|appVersion): (\S+)`,
