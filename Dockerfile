@@ -12,6 +12,7 @@ ARG TARGETARCH
 ARG VERSION
 ARG COMMIT
 RUN GOOS=$TARGETOS GOARCH=$TARGETARCH make build BINARY=/out/locksidecar VERSION="$VERSION" COMMIT="$COMMIT"
+RUN tools/licenses >/out/LICENSES.txt
 
 FROM scratch
 ARG VERSION
@@ -24,6 +25,7 @@ LABEL org.opencontainers.image.title="locksidecar" \
       org.opencontainers.image.revision="$COMMIT"
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /src/tools/passwd /etc/passwd
+COPY --from=build /out/LICENSES.txt /LICENSES.txt
 COPY --from=build /out/locksidecar /locksidecar
 USER 65532:65532
 EXPOSE 5626

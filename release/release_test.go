@@ -55,6 +55,7 @@ func TestRelease(t *testing.T) {
 	r.registry.public.Store(true)
 	t.Run("checksums", r.testChecksums)
 	t.Run("bills of materials", r.testBillsOfMaterials)
+	t.Run("licenses", r.testLicenses)
 	t.Run("macOS archives", r.testMacOSArchives)
 	t.Run("charts", r.testCharts)
 	t.Run("install the chart", r.testInstallChart)
@@ -103,6 +104,7 @@ func (r release) testMacOSArchives(t *testing.T) {
 		u := r.user(t, t.TempDir())
 		u.run("tar", "-xzf", r.file("locksidecar-darwin-"+architecture+".tar.gz"))
 		u.run("test", "-x", "locksidecar", "-a", "-s", "LICENSE")
+		u.run("cmp", "LICENSES.txt", r.file("LICENSES.txt"))
 
 		binary, err := macho.NewFile(bytes.NewReader(must(os.ReadFile(filepath.Join(u.dir, "locksidecar")))))
 		if err != nil {
@@ -152,7 +154,7 @@ func (r release) testImage(t *testing.T) {
 			t.Errorf("the image has %d bytes, %d compressed; want at most 25 and 9 MB", size, compressed)
 		}
 		if want := []string{
-			"etc/ drwxr-xr-x", "etc/passwd -rw-r--r--", "etc/ssl/ drwxr-xr-x", "etc/ssl/certs/ drwxr-xr-x",
+			"LICENSES.txt -rw-r--r--", "etc/ drwxr-xr-x", "etc/passwd -rw-r--r--", "etc/ssl/ drwxr-xr-x", "etc/ssl/certs/ drwxr-xr-x",
 			"etc/ssl/certs/ca-certificates.crt -rw-r--r--", "locksidecar -rwxr-xr-x",
 		}; !slices.Equal(files, want) {
 			t.Errorf("image files = %q, want %q", files, want)

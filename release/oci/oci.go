@@ -11,6 +11,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"strings"
 	"testing/fstest"
 
@@ -62,7 +63,15 @@ func Locksidecar(architecture, binary, version, commit string) (v1.Image, error)
 		return nil, err
 	}
 
+	cmd := exec.Command("../tools/licenses")
+	cmd.Stderr = os.Stderr
+	licenses, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("tools/licenses: %w", err)
+	}
+
 	files := fstest.MapFS{
+		"LICENSES.txt":                      {Data: licenses, Mode: 0o644},
 		"etc/ssl/certs/ca-certificates.crt": {Data: certificates, Mode: 0o644},
 	}
 	for _, dir := range []string{"etc", "etc/ssl", "etc/ssl/certs"} {
