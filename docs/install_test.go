@@ -42,3 +42,18 @@ func TestMavenCommandPassesThePOM(t *testing.T) {
 		t.Errorf("Maven commands = %q, want one with %s", got, want)
 	}
 }
+
+// PyPI and npm show these pages outside the repository.
+func TestPackageReadmesHaveAbsoluteLinks(t *testing.T) {
+	for _, page := range []string{"clients/python/README.md", "clients/node/README.md"} {
+		prose := codeBlock.ReplaceAllString(readFile(t, page), "")
+		for _, link := range captures(`\]\(([^)\s]+)\)`, prose) {
+			if !strings.HasPrefix(link, "https://") {
+				t.Errorf("%s links to %s, want an absolute URL", page, link)
+			}
+			if target, ok := strings.CutPrefix(link, "https://github.com/locksidecar/locksidecar/blob/main/"); ok {
+				checkTarget(t, page, target)
+			}
+		}
+	}
+}

@@ -11,11 +11,11 @@ import (
 )
 
 // By default, a job has one commit. The tests extract earlier releases, and make release needs the tags.
-func TestEachJobHasTheHistory(t *testing.T) {
+func TestEachCheckoutHasTheHistory(t *testing.T) {
 	workflow := string(must(os.ReadFile("../.github/workflows/ci.yml")))
 	checkouts := regexp.MustCompile(`- uses: actions/checkout@.*\n(?: {8}.*\n)*`).FindAllString(workflow, -1)
-	if jobs := strings.Count(workflow, "runs-on:"); len(checkouts) != jobs || jobs == 0 {
-		t.Fatalf("the workflow has %d checkouts and %d jobs, want one in each job", len(checkouts), jobs)
+	if len(checkouts) == 0 {
+		t.Fatal("the workflow has no checkout")
 	}
 
 	for _, step := range checkouts {
@@ -41,6 +41,12 @@ func TestTagIsCheckedBeforeTheSuites(t *testing.T) {
 	wantInJob(t, "preflight", "run: tools/check-tag")
 	wantInJob(t, "full", "needs: preflight")
 	wantInJob(t, "e2e", "needs: preflight")
+}
+
+func TestPyPIAndNpmAreOptionalAndFollowTheRelease(t *testing.T) {
+	for job, variable := range map[string]string{"pypi": "PUBLISH_TO_PYPI", "npm": "PUBLISH_TO_NPM"} {
+		wantInJob(t, job, "if: vars."+variable+" == 'true'\n", "needs: release", "environment: "+job, "id-token: write")
+	}
 }
 
 // runCI runs .ci/run with a make that only records its targets, and fails for one of them.
