@@ -20,10 +20,16 @@ func TestVersionsAgree(t *testing.T) {
 		{"charts/locksidecar/Chart.yaml", `^appVersion: (.*)`},
 		{"charts/locksidecar-lib/Chart.yaml", `^version: (.*)`},
 		{"charts/locksidecar-lib/Chart.yaml", `^appVersion: (.*)`},
+		{"charts/locksidecar-lib/README.md", `^ +version: (.*)`},
+		{"clients/java/README.md", `:locksidecar:([\d.]+)`},
 		{"clients/java/pom.xml", `^  <version>(.*)</version>`},
 		{"clients/node/package.json", `^  "version": "(.*)"`},
+		{"cmd/locksidecar/command_version.go", `sourceVersion = "(.*)"`},
 		{"docs/deploy/install.md", `^version=(.*)`},
 		{"docs/openapi.yaml", `^  version: (.*)`},
+		{"examples/java/Leader.java", `locksidecar-(.*?)\.jar`},
+		{"examples/java/Stock.java", `locksidecar-(.*?)\.jar`},
+		{"examples/java/Worker.java", `locksidecar-(.*?)\.jar`},
 	} {
 		match := regexp.MustCompile("(?m)" + tt.pattern).FindStringSubmatch(string(must(os.ReadFile("../" + tt.file))))
 		if match == nil || match[1] != want {
