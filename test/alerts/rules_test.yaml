@@ -84,6 +84,13 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: a long run that is taken over twice raises no alert
+    interval: 30s
+    input_series:
+      - {series: 'locksidecar_schedule_pending_tick_timestamp_seconds{key="report", scope="a", namespace="shop", pod="web-0"}', values: 87000x59 0 0 87000x9 0 0 87000x50}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}
+
   - name: a long wait
     interval: 1m
     input_series:

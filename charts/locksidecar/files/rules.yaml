@@ -36,12 +36,13 @@ groups:
       # The maximum is that of the replica that knows most, such as the one that is running the tick.
       # Each run interrupts the first clause. The second continues through such runs once two of them
       # have interrupted it, as in a crash loop. One late run that succeeds does not match it.
+      # Its 4m are less than the 5m below, so that a brief takeover cannot fire the alert.
       - alert: LocksidecarScheduleOverdue
         expr: |
           time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds) > 900
           or
           (
-            max_over_time((time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds))[5m:15s]) > 900
+            max_over_time((time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds))[4m:15s]) > 900
             and
             changes((time() - max by (namespace, scope, key) (locksidecar_schedule_pending_tick_timestamp_seconds) > bool 900)[15m:15s]) > 2
           )
