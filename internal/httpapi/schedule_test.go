@@ -63,3 +63,18 @@ func TestIdleScheduleLeavesTheStoreIdle(t *testing.T) {
 		}
 	})
 }
+
+func TestJobStaysListedIfItsWorkHangsAfterALoss(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		for _, key := range []string{"limited", "revoked"} {
+			expect(t, local, "GET /schedules/"+key+"?cron=@hourly", 200, "sleep_ms")
+			openStream(t, local, "POST /locks/"+key+"?id=2000-01-01T00:00:00Z&bind=connection&max_hold=1m")
+			if key == "revoked" {
+				expect(t, local, "DELETE /locks/revoked?id=2000-01-01T00:00:00Z&force=true", 204, "")
+			}
+
+			time.Sleep(2 * time.Hour)
+			expect(t, local, "GET /schedules?key="+key, 200, `"state":"overdue"`)
+		}
+	})
+}

@@ -64,7 +64,6 @@ func TestAttemptsAreDelayedAndLimited(t *testing.T) {
 		fail()
 
 		fail = a.beginAttempt(secondTick, 3)
-		b.wantIdle() // it may yet succeed
 		fail()
 		a.want(time.Time{}, "attempt 3 of 3 has failed")
 		a.wantIdle()
@@ -72,6 +71,23 @@ func TestAttemptsAreDelayedAndLimited(t *testing.T) {
 
 		sleepUntil(january(3, 3))
 		a.beginAttempt(january(3, 3), 1)
+	})
+}
+
+func TestStandbyReportsACrashOfTheLastAttempt(t *testing.T) {
+	atSecondTick(t, 1, func(t *testing.T, a, b *client) {
+		crash := a.beginAttempt(secondTick, 1)
+		due := b.want(secondTick, "").Due
+		crash()
+
+		_, err := b.acquire(t.Context(), due.ID, 0)
+		verify.Error(t, err, nil)
+		response, err := b.confirm(secondTick)
+		verify.Error(t, err, nil)
+		verify.Equal(t, "due tick", response.Due, nil)
+		verify.Contains(t, "the warning", response.Dropped, "attempt 1 of 1")
+
+		b.wantIdle() // it does not queue again behind another standby
 	})
 }
 
@@ -170,7 +186,7 @@ func (f *faultyLocks) Release(key store.Key, h locker.Handle, options locker.Rel
 func TestAttemptThatStartsBetweenTwoReadsHasNotFailed(t *testing.T) {
 	atSecondTick(t, 1, func(t *testing.T, a, b *client) {
 		b.tracker.cfg.Locks = &faultyLocks{Locks: b, beforeLastSuccess: func() { a.beginAttempt(secondTick, 1) }}
-		b.newClient(nightly).withAttempts(1).wantIdle()
+		b.newClient(nightly).withAttempts(1).want(secondTick, "")
 	})
 }
 

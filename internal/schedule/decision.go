@@ -22,6 +22,10 @@ func (d decision) decide() api.Schedule {
 	case !d.needsLatest():
 		return d.idle()
 
+	// The client waits for the last attempt's lock, so that someone reports it if that one crashes.
+	case !hasAttempt && d.job.running && d.After.Before(d.latest) && !d.isTooLate(d.at):
+		return d.due()
+
 	case !hasAttempt:
 		return d.drop(d.describeLastAttempt(d.job.attempts))
 

@@ -92,7 +92,7 @@ func (t *Tracker) listed(key store.Key) (schedules []tracked) {
 
 // status reads one schedule, unless failure is set.
 func (t *Tracker) status(ctx context.Context, s tracked, failure error) Status {
-	v := view{request: newRequest(s.Query, t.cfg.Now()), trackedFor: time.Since(s.since)}
+	v := view{request: newRequest(s.Query, t.cfg.Now()), trackedFor: time.Since(s.since), silentFor: time.Since(s.asked)}
 	v.HeldTick = time.Time{}
 	if failure == nil {
 		failure = t.readView(ctx, &v, s.pending)
@@ -117,6 +117,7 @@ func (t *Tracker) status(ctx context.Context, s tracked, failure error) Status {
 type view struct {
 	request
 	trackedFor time.Duration
+	silentFor  time.Duration // since a client's last request
 
 	job      progress
 	key      store.Grant // zero if the key is free
@@ -168,7 +169,7 @@ func (t *Tracker) readStart(ctx context.Context, r request, id string) (time.Tim
 // state returns the first state that applies. A client asks at least every maxSleep, so a start
 // that is later than that has no client.
 func (v view) state() api.ScheduleState {
-	_, hasAttempt := v.nextAttempt(v.job.attempts)
+	retryAt, hasAttempt := v.nextAttempt(v.job.attempts)
 	switch {
 	case v.key.State == store.LockMinHold:
 		return api.SchedulePaused
@@ -178,6 +179,8 @@ func (v view) state() api.ScheduleState {
 		return api.ScheduleIdle
 	case !hasAttempt:
 		return api.ScheduleFailed
+	case v.job.attempts.used > 0 && min(v.at.Sub(retryAt), v.silentFor) > maxSleep:
+		return api.ScheduleOverdue
 	case v.job.attempts.used > 0:
 		return api.ScheduleRetrying
 	case v.isTooLate(v.at), !v.After.Before(v.latest): // a client has tried or dropped it
@@ -199,8 +202,9 @@ func (v view) describe(s *api.ScheduleStatus) {
 	case api.SchedulePaused:
 		s.Until = &api.Time{Time: v.at.Add(v.key.ExpiresIn).UTC()}
 	case api.ScheduleRetrying:
-		retryAt, _ := v.nextAttempt(v.job.attempts)
-		s.Until = &api.Time{Time: retryAt.UTC()}
+		if retryAt, _ := v.nextAttempt(v.job.attempts); retryAt.After(v.at) {
+			s.Until = &api.Time{Time: retryAt.UTC()}
+		}
 	}
 
 	if v.isOutstanding() {

@@ -90,6 +90,17 @@ func TestListShowsTheAttemptsOfOtherPods(t *testing.T) {
 	})
 }
 
+func TestRetryThatNoClientStartsIsOverdue(t *testing.T) {
+	atSecondTick(t, 2, func(t *testing.T, a, _ *client) {
+		a.beginAttempt(secondTick, 1)()
+		time.Sleep(2 * maxSleep)
+		a.wantState(api.ScheduleOverdue)
+
+		a.want(secondTick, "")
+		verify.Equal(t, "time of a retry that is due", a.wantState(api.ScheduleRetrying).Until, nil)
+	})
+}
+
 func TestReplacedExpressionIsNotListedAsOverdue(t *testing.T) {
 	afterFirstSuccess(t, func(t *testing.T, c *client) {
 		c.awaitTick(secondTick)

@@ -48,7 +48,7 @@ type Tracker struct {
 
 	mu      sync.Mutex
 	tracked map[scheduleID]*tracked
-	hanging map[store.Key]bool // see ReachedMaxHold
+	hanging map[store.Key]bool // see NoteLoss
 }
 
 // scheduleID includes the expression, because a key has two during a reload.
@@ -94,10 +94,10 @@ func (t *Tracker) Pending() map[store.Key]time.Time {
 	return pending
 }
 
-// ReachedMaxHold notes that a connected client has lost a lock to its maximum hold. If it is the
-// lock of a tick, the work hangs. That client has no lock and sends no request, like one that has
-// stopped, but the alert must see its job. So the job stays tracked until a client asks again.
-func (t *Tracker) ReachedMaxHold(lock store.Key) {
+// NoteLoss notes that a connected client has lost a lock. If it is the lock of a tick and the work
+// hangs, that client has no lock and sends no request, like one that has stopped. The alert must
+// see its job, so the job stays tracked until a client asks again.
+func (t *Tracker) NoteLoss(lock store.Key) {
 	job, run, _ := lock.SplitRun()
 
 	t.mu.Lock()

@@ -52,13 +52,13 @@ func TestTickIsPendingAfterALongRunHasCrashed(t *testing.T) {
 
 func TestJobThatHangsIsTrackedUntilAClientAsksAgain(t *testing.T) {
 	afterFirstSuccess(t, func(t *testing.T, c *client) {
-		c.tracker.ReachedMaxHold("report@2000-01-02T03:00:00Z")
+		c.tracker.NoteLoss("report@2000-01-02T03:00:00Z")
 		time.Sleep(day + time.Hour)
 		c.wantPending(secondTick)
 
 		c.newClient("@yearly").wantIdle()
-		c.tracker.ReachedMaxHold(job)
-		c.tracker.ReachedMaxHold("report@manual")
+		c.tracker.NoteLoss(job)
+		c.tracker.NoteLoss("report@manual")
 		time.Sleep(forgetAfter + time.Second)
 		c.wantPending(time.Time{})
 	})

@@ -127,7 +127,7 @@ class Schedule {
       if (keyGrant) {
         await this.runIfStillDue(tick, tickGrant, keyGrant);
       } else {
-        this.warn(tick, 'is dropped, because another run still holds the key');
+        this.warn(tick, 'is dropped, because another run or a pause still holds the key');
         this.ticks.finish(tick);
       }
     } finally {

@@ -19,8 +19,8 @@ func TestGallery(t *testing.T) {
 		width, height int64
 		scheme        string
 	}{
-		{"status-page-wide", 1280, 1480, "light"},
-		{"status-page-wide-dark", 1280, 1480, "dark"},
+		{"status-page-wide", 1280, 1298, "light"},
+		{"status-page-wide-dark", 1280, 1298, "dark"},
 		{"status-page-phone", 390, 1250, "dark"},
 		{"status-page-phone-light", 390, 1250, "light"},
 	} {

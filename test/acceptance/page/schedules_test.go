@@ -44,7 +44,8 @@ func TestSchedules(t *testing.T) {
 	want(b, `document.querySelector("#schedules .key").textContent`, failing)
 
 	// Neither a search nor a later snapshot reads the store.
-	b.typeKeys("/CLEAN")
+	b.click("#search")
+	b.typeKeys("CLEAN")
 	b.awaitRowCount("schedules", 1)
 	b.awaitText("matches", "1 match")
 	p.Must(201, "POST", "/locks/clean", "")

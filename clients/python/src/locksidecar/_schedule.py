@@ -156,7 +156,7 @@ class Schedule:
             await tick_grant.release("")  # raises LockLost if that has ended the wait
             raise
         if key_grant is None:
-            self._warn(tick, "is dropped, because another run still holds the key")
+            self._warn(tick, "is dropped, because another run or a pause still holds the key")
             self._ticks.finish(tick)
             await release(tick_grant)
             return

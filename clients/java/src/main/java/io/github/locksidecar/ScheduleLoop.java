@@ -116,7 +116,7 @@ final class ScheduleLoop {
 
       keyLock = acquire(null, options.forRun("run " + tick.id(), tick.remainingMs()));
       if (keyLock == null) {
-        String event = "is dropped, because another run still holds the key";
+        String event = "is dropped, because another run or a pause still holds the key";
         sidecar.logger.log(WARNING, describe(tick, event));
         ticks.finish(tick);
       } else {
