@@ -21,7 +21,7 @@ func TestPageSaysWhyKeysAreUnavailable(t *testing.T) {
 
 	b := newTab(t)
 	b.open(p, "/")
-	want(b, `[...document.querySelectorAll(".section")].map(s => s.id).join()`, "lost,waiting,releasing,held,all")
+	want(b, `[...document.querySelectorAll(".section")].map(s => s.id).join()`, "schedules,lost,waiting,releasing,held,all")
 	b.awaitRow("waiting", "report", "shop/web-0 (PID 4711)")
 
 	b.open(p, "/?search=invoice")
