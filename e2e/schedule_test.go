@@ -83,7 +83,7 @@ func TestScheduleOutOfMemory(t *testing.T) {
 	// container. With v1 it kills one process, so the work then ends the container itself.
 	const (
 		attempts = 4
-		prepare  = `"$0" exec --quiet --id 2000-01-01T00:00:00Z report -- true && exec "$0" "$@"`
+		prepare  = `"$0" exec --quiet --id 2000-01-01T00:00:00Z report -- sh -c : && exec "$0" "$@"`
 		work     = `echo "$HOSTNAME" >>"/journal/starts"; sh -c 'x=x; while :; do x=$x$x; done'; kill 1; sleep 60`
 	)
 	deployment := s.startScheduleExample("@every 438000h", func(app *corev1.Container) {
