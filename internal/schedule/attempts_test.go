@@ -52,6 +52,7 @@ func (c *client) wantSleep(want time.Duration) {
 
 func TestAttemptsAreDelayedAndLimited(t *testing.T) {
 	atSecondTick(t, 3, func(t *testing.T, a, b *client) {
+		b.want(secondTick, "")
 		fail := a.beginAttempt(secondTick, 1)
 		b.wantSleep(10 * time.Second) // although the tick is held
 		fail()
@@ -76,6 +77,7 @@ func TestAttemptsAreDelayedAndLimited(t *testing.T) {
 
 func TestStandbyReportsACrashOfTheLastAttempt(t *testing.T) {
 	atSecondTick(t, 1, func(t *testing.T, a, b *client) {
+		b.want(secondTick, "")
 		crash := a.beginAttempt(secondTick, 1)
 		due := b.want(secondTick, "").Due
 		crash()
@@ -109,6 +111,7 @@ func TestDeletingARecordAllowsOneMoreAttempt(t *testing.T) {
 
 func TestRetriesEndAtTheNextTickOrTheMaximumDelay(t *testing.T) {
 	atSecondTick(t, 5, func(t *testing.T, a, b *client) {
+		b.want(secondTick, "")
 		a.beginAttempt(secondTick, 1)()
 
 		b.query.RetryDelay = day
@@ -135,6 +138,19 @@ func TestFirstTickOfAJobIsRetriedAfterARestart(t *testing.T) {
 		c.restart()
 		c.newClient(nightly).withAttempts(2).want(time.Time{}, "attempt 2 of 2")
 		c.wantPending(january(1, 3))
+	})
+}
+
+func TestFirstRequestOfATickDoesNotReadTheStore(t *testing.T) {
+	atSecondTick(t, 1, func(t *testing.T, a, b *client) {
+		a.beginAttempt(secondTick, 1)()
+		b.reads = 0
+		b.want(secondTick, "")
+		verify.Equal(t, "reads", b.reads, 0)
+
+		response, err := b.confirm(secondTick)
+		verify.Error(t, err, nil)
+		verify.Equal(t, "due tick under the locks", response.Due, nil)
 	})
 }
 

@@ -73,6 +73,7 @@ func TestJobIsOverdueIfItsClientFailsOrStaysSilent(t *testing.T) {
 
 func TestListShowsTheAttemptsOfOtherPods(t *testing.T) {
 	atSecondTick(t, 2, func(t *testing.T, a, b *client) {
+		b.want(secondTick, "")
 		a.beginAttempt(secondTick, 1)()
 		b.wantIdle()
 		verify.Equal(t, "time of the retry", b.wantState(api.ScheduleRetrying).Until.Sub(secondTick), 10*time.Second)

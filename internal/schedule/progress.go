@@ -31,6 +31,9 @@ func (t *Tracker) progress(ctx context.Context, r request) (progress, error) {
 	case !hasRoom && r.Attempts == 0 && !r.After.Before(r.latest):
 		return progress{pending: r.next}, nil // nothing is due, and the read would serve only the metric
 
+	case remembered.Equal(r.latest) && r.isNewTick() && r.HeldTick.IsZero() && !t.hasOffered(r):
+		return progress{pending: r.latest}, nil // the client asks again under the tick's lock
+
 	case remembered.Equal(r.latest) && r.isNewTick():
 		// Only the holder of the tick's lock knows that an attempt is neither running nor done.
 		recorded, err := t.readAttempts(ctx, r)
