@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -97,6 +98,32 @@ func stopDuringStartOfAttempt(t *trial) {
 	r.send("leave")
 	r.wantEnd()
 	s.awaitSuccess(yearlyTick)
+}
+
+// Two requests take effect, but get 503: the PATCH that limits the tick's lock, and the POST of an
+// attempt. Neither may start the work, and only the second uses an attempt.
+func startIsUnconfirmed(t *trial) {
+	s := startWithDueTick(t)
+	var patches, posts atomic.Int64
+	url := s.proxy(func(proxy *httputil.ReverseProxy) {
+		proxy.ModifyResponse = func(response *http.Response) error {
+			method, path := response.Request.Method, response.Request.URL.Path
+			isFirstPatch := method == http.MethodPatch && patches.Add(1) == 1
+			isFirstPost := method == http.MethodPost && strings.HasPrefix(path, "/schedules/") && posts.Add(1) == 1
+			if isFirstPatch || isFirstPost {
+				response.StatusCode = http.StatusServiceUnavailable
+			}
+			return nil
+		}
+	})
+
+	r := t.startReplica(replicaConfig{url: url, key: job, cron: yearly, options: withAttempts(2, "max_hold_ms=3600000")})
+	r.wantRunOf(yearlyTick)
+	if !t.isCommand() { // it kills its work instead
+		verify.AtLeast(t, "PATCH requests", int(patches.Load()), 3)
+	}
+	r.send("fail")
+	r.awaitLog(job, aboutTick("has failed (attempt 2 of 2)"))
 }
 
 func sidecarWithoutAttempts(t *trial) {

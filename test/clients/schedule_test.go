@@ -33,6 +33,7 @@ var scheduleScenarios = []struct {
 	{"retry_delay", retryDelay},
 	{"attempts_are_shared", attemptsAreShared},
 	{"stop_during_start_of_attempt", stopDuringStartOfAttempt},
+	{"start_is_unconfirmed", startIsUnconfirmed},
 	{"sidecar_without_attempts", sidecarWithoutAttempts},
 
 	// Work that takes too long gives up its tick, and finished work is not repeated.
