@@ -14,8 +14,11 @@ import (
 func TestEachCheckoutHasTheHistory(t *testing.T) {
 	workflow := string(must(os.ReadFile("../.github/workflows/ci.yml")))
 	checkouts := regexp.MustCompile(`- uses: actions/checkout@.*\n(?: {8}.*\n)*`).FindAllString(workflow, -1)
-	if len(checkouts) == 0 {
-		t.Fatal("the workflow has no checkout")
+
+	// The jobs for PyPI and npm only upload the files of the release.
+	jobs := strings.Count(workflow, "runs-on:") - strings.Count(workflow, "if: vars.PUBLISH_TO_")
+	if len(checkouts) != jobs || jobs == 0 {
+		t.Fatalf("the workflow has %d checkouts and %d jobs that need the source, want one in each", len(checkouts), jobs)
 	}
 
 	for _, step := range checkouts {
