@@ -145,7 +145,7 @@ const lossNotice = 251 * time.Millisecond
 func checkEarlyLoss(h History) (found []Violation) {
 	for _, c := range h.grants() {
 		loss, lost := c.loss()
-		if !lost || h.endedOnPurpose(c) {
+		if !lost || h.endedOnPurpose(c) || c.releaseOutlastedMinHold(loss) {
 			continue
 		}
 		if early := validUntil(c.Events).Sub(loss.End); early > lossNotice {
@@ -154,6 +154,17 @@ func checkEarlyLoss(h History) (found []Violation) {
 		}
 	}
 	return found
+}
+
+// releaseOutlastedMinHold reports whether a release began during the minimum hold, was not
+// confirmed, and found the lock lost after that hold. The store then has no trace of the first
+// attempt, so the sidecar cannot verify that the hold was stored.
+func (c Claim) releaseOutlastedMinHold(loss Event) bool {
+	first, _ := c.first(Release)
+	if c.MinHold == 0 || first.Status != http.StatusServiceUnavailable {
+		return false
+	}
+	return first.Start < c.acquire().End.Add(c.MinHold) && loss.End > c.acquire().Start.Add(c.MinHold)
 }
 
 func (h History) endedOnPurpose(c Claim) bool {
