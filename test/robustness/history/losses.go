@@ -72,11 +72,15 @@ func (h History) judgeLossReport(c Claim, logged []LoggedLoss) string {
 	// A stall can stop exec without the sidecar's knowledge.
 	stalled := c.Exec && slices.ContainsFunc(faults, func(f Fault) bool { return f.Stall })
 
+	// With a short TTL, a slow renewal can reach the sidecar just before exec must stop, and
+	// reach exec just after. That needs a delay far shorter than a stall.
+	slowRenewal := c.Exec && c.TTL < SurvivorTTL && h.isNearFault(c) && faults.impact() == Harmless
+
 	seenCause, seen := c.seenLoss()
 	switch {
 	case len(logged) > 1 && !killed:
 		return "was logged as lost more than once"
-	case len(logged) == 0 && seen && !killed && !stalled:
+	case len(logged) == 0 && seen && !killed && !stalled && !slowRenewal:
 		return "was lost, but not logged"
 	case len(logged) != 1:
 		return ""

@@ -20,6 +20,8 @@ func lossExamples() map[string][]example {
 	}
 	direct := command(1, 5, 1)
 	direct.Direct = true
+	shortTTL := command(1, 5, 1)
+	shortTTL.TTL = 3 * time.Second
 	succeededAfter := func(heldFor time.Duration) History {
 		succeeded := command(1, 5, 1)
 		succeeded.Events[1].Status = 0
@@ -39,6 +41,10 @@ func lossExamples() map[string][]example {
 			{"logged twice", lostBy("expired").logging("expired", "expired"), true},
 			{"logged with another cause", lostBy("gone").under(Outage, LosesData, 2, 3).logging("expired"), true},
 			{"exec stopped first", of(command(1, 5, 1)).under(Outage, NoEffect, 2, 6).logging(), true},
+			{"exec stopped just as a slow renewal arrived", of(shortTTL).under(Harmless, NoEffect, 2, 4).logging(), false},
+			{"exec with a short TTL stopped in an outage", of(shortTTL).under(Outage, NoEffect, 2, 6).logging(), true},
+			{"exec with a short TTL stopped without a fault", of(shortTTL).logging(), true},
+			{"exec with a long TTL stopped under latency", of(command(1, 5, 1)).under(Harmless, NoEffect, 2, 4).logging(), true},
 			{"exec --direct has its own log", of(direct).logging(), false},
 			{"a break", lostBy("taken").under(Outage, Breaks, 2, 3).logging("broken"), false},
 			{"a break logged as a takeover", lostBy("taken").under(Outage, Breaks, 2, 3).logging("taken"), true},
