@@ -74,7 +74,7 @@ func (h History) judgeLossReport(c Claim, logged []LoggedLoss) string {
 
 	// With a short TTL, a slow renewal can reach the sidecar just before exec must stop, and
 	// reach exec just after. That needs a delay far shorter than a stall.
-	slowRenewal := c.Exec && c.TTL < SurvivorTTL && h.isNearFault(c) && faults.impact() == Harmless
+	slowRenewal := c.Exec && c.TTL < SurvivorTTL && h.isNearLatencyOnly(c)
 
 	seenCause, seen := c.seenLoss()
 	switch {
@@ -95,6 +95,16 @@ func (h History) judgeLossReport(c Claim, logged []LoggedLoss) string {
 // isNearFault reports whether a fault other than a break has met a claim, or has just preceded it.
 func (h History) isNearFault(c Claim) bool {
 	return slices.ContainsFunc(h.faultsDuring(c, c.lifetime().widen(recoveryTime, 0)), func(f Fault) bool { return f.Effect != Breaks })
+}
+
+// isNearLatencyOnly reports whether added latency has met a claim or has just preceded it, and no
+// worse fault was near.
+func (h History) isNearLatencyOnly(c Claim) bool {
+	near := c.lifetime().widen(recoveryTime, 0)
+	if h.faultsDuring(c, near.widen(0, afterLastEvent)).impact() > Harmless {
+		return false
+	}
+	return slices.ContainsFunc(h.faultsDuring(c, near), func(f Fault) bool { return f.Name == LatencyFault })
 }
 
 // seenLoss reports whether the client learned that it had lost the lock. The cause of exec's

@@ -22,6 +22,11 @@ func lossExamples() map[string][]example {
 	direct.Direct = true
 	shortTTL := command(1, 5, 1)
 	shortTTL.TTL = 3 * time.Second
+	underLatency := func(c Claim) History {
+		h := of(c).under(Harmless, NoEffect, 2, 4)
+		h.Faults[0].Name = LatencyFault
+		return h
+	}
 	succeededAfter := func(heldFor time.Duration) History {
 		succeeded := command(1, 5, 1)
 		succeeded.Events[1].Status = 0
@@ -41,10 +46,12 @@ func lossExamples() map[string][]example {
 			{"logged twice", lostBy("expired").logging("expired", "expired"), true},
 			{"logged with another cause", lostBy("gone").under(Outage, LosesData, 2, 3).logging("expired"), true},
 			{"exec stopped first", of(command(1, 5, 1)).under(Outage, NoEffect, 2, 6).logging(), true},
-			{"exec stopped just as a slow renewal arrived", of(shortTTL).under(Harmless, NoEffect, 2, 4).logging(), false},
+			{"exec stopped just as a slow renewal arrived", underLatency(shortTTL).logging(), false},
+			{"the same just after an outage", underLatency(shortTTL).under(Outage, NoEffect, 0, 0.5).logging(), true},
+			{"the same under another harmless fault", of(shortTTL).under(Harmless, NoEffect, 2, 4).logging(), true},
 			{"exec with a short TTL stopped in an outage", of(shortTTL).under(Outage, NoEffect, 2, 6).logging(), true},
 			{"exec with a short TTL stopped without a fault", of(shortTTL).logging(), true},
-			{"exec with a long TTL stopped under latency", of(command(1, 5, 1)).under(Harmless, NoEffect, 2, 4).logging(), true},
+			{"exec with a long TTL stopped under latency", underLatency(command(1, 5, 1)).logging(), true},
 			{"exec --direct has its own log", of(direct).logging(), false},
 			{"a break", lostBy("taken").under(Outage, Breaks, 2, 3).logging("broken"), false},
 			{"a break logged as a takeover", lostBy("taken").under(Outage, Breaks, 2, 3).logging("taken"), true},
