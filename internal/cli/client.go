@@ -49,6 +49,14 @@ func NewEmbeddedClient(address, token string) *Client {
 // URL returns the sidecar's URL.
 func (c *Client) URL() string { return c.endpoint.URL }
 
+// Token returns the current API token, which is empty if none is configured.
+func (c *Client) Token() (string, error) {
+	if c.token == nil {
+		return "", nil
+	}
+	return c.token()
+}
+
 // Close closes idle connections. It does not release any lock.
 func (c *Client) Close() { c.calls.CloseIdleConnections() }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestDetailShowsOnlyPublicCauses(t *testing.T) {
@@ -26,4 +27,18 @@ func TestRefusalByAnExpiringHolderHasAReason(t *testing.T) {
 	if got, want := problemOf(refusal).Detail, "its holder's TTL has just ended; retry"; got != want {
 		t.Errorf("detail = %q, want %q", got, want)
 	}
+}
+
+// Such a refusal has an expires_in_ms below the TTL, although the lock does not expire.
+func TestRefusalByARenewedUnboundLockSaysHowItEnds(t *testing.T) {
+	exclusive := store.LockInfo{State: store.LockHeld, Holder: &store.Holder{Pod: "web-0"}}
+	semaphore := store.LockInfo{State: store.LockHeld, Limit: 2, HolderCount: 2}
+	for want, refusal := range map[string]*locker.HeldError{
+		"renews it until a DELETE; a crash":                 {LockInfo: exclusive, RenewedUntil: locker.UntilRelease},
+		"renews it until a DELETE or its max_hold; a crash": {LockInfo: exclusive, RenewedUntil: locker.UntilReleaseOrMaxHold},
+		"2 holders is reached; a client of this sidecar":    {LockInfo: semaphore, RenewedUntil: locker.UntilRelease},
+	} {
+		verify.Contains(t, "detail", problemOf(refusal).Detail, want)
+	}
+	verify.Equal(t, "detail for any other holder", problemOf(&locker.HeldError{LockInfo: exclusive}).Detail, "")
 }

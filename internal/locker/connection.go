@@ -78,6 +78,7 @@ func (t *table) acknowledgeLocked(key store.Key, h Handle, now clock.Instant) (*
 	}
 
 	c.held.acknowledged = true
+	c.held.confirmedAt = now
 	t.markDeliveredLocked(c)
 	return c, nil
 }
@@ -89,6 +90,7 @@ func (t *table) acknowledgeAll() []Entry {
 	now := t.cfg.Now()
 	for _, c := range t.syncAllLocked(now) {
 		c.held.acknowledged = true
+		c.held.confirmedAt = now
 	}
 	return t.listLocked(now)
 }

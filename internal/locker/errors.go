@@ -44,7 +44,19 @@ type HeldError struct {
 	HeldHere bool // a holder is a client of this sidecar
 	TimedOut bool // the wait time elapsed
 	Done     bool // the run has succeeded; see Request.Once
+
+	RenewedUntil RenewalEnd
 }
+
+// RenewalEnd says what ends the renewal of an unbound lock that this sidecar holds. The store
+// knows only the remaining TTL, which suggests that such a lock is about to expire.
+type RenewalEnd uint8
+
+const (
+	NotRenewedHere        RenewalEnd = iota // the sidecar renews no unbound grant of the key
+	UntilReleaseOrMaxHold                   // each such grant has a maximum hold
+	UntilRelease
+)
 
 func (e *HeldError) Error() string { return "the lock is held" }
 

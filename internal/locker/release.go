@@ -199,9 +199,9 @@ func (t *table) acceptReleases(owner string, all bool) []*claim {
 	return claims
 }
 
-// releaseHeldLocked is the only way to release a lock that is still valid. Three
-// events lead here: a client's request, the end of the lock's last connection, and a
-// shutdown. The caller sends or schedules the first attempt.
+// releaseHeldLocked is the only way to release a lock that is still valid. Four
+// events lead here: a client's request, the end of the lock's last connection, the exit of
+// the client's container, and a shutdown. The caller sends or schedules the first attempt.
 func (t *table) releaseHeldLocked(c *claim, reason ReleaseResult, now clock.Instant) {
 	if reason != ReleaseUndelivered {
 		t.cfg.Observer.Held(now.Sub(c.GrantedAt))

@@ -1,0 +1,274 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/base/clock"
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+// A PID namespace stands for a container. The sidecar cannot see who sends a request, so the
+// tests send the container's requests themselves.
+
+const (
+	releaseOnExit = "RELEASE_ON_EXIT=true"
+	inMemory      = "REDIS_MODE=memory"
+)
+
+// container runs its hook when the test tells it to.
+type container struct {
+	*sidecartest.Process
+	t     *testing.T
+	stdin io.Writer
+}
+
+func (p pod) startContainer(t *testing.T, settings ...string) container {
+	t.Helper()
+	program, args := sidecartest.ContainerArgs("true")
+	if output, err := sidecartest.Isolate(exec.Command(program, args...)).CombinedOutput(); err != nil {
+		t.Skipf("this user may not create a PID namespace: %v: %s", err, output) // .ci/run lists these tests
+	}
+
+	// A process's start time is rounded down to 10 ms, and must follow the earlier requests.
+	earlier := clock.BootTime()
+	verify.Eventually(t, "the start time has advanced", func() bool { return clock.BootTime().Sub(earlier) > 11*time.Millisecond })
+
+	program, args = sidecartest.ContainerArgs(`sleep 600 & echo started
+		while read n && [ "$n" != exit ]; do output=$(locksidecar release-on-exit 2>&1); echo "hook $n: $?" $output; done`)
+	cmd := sidecartest.Isolate(sidecartest.Command(t, program, append(settings, "URL="+p.URL), args...))
+	stdin, err := cmd.StdinPipe()
+	verify.Error(t, err, nil)
+
+	c := container{sidecartest.Launch(t, cmd), t, stdin}
+	c.Await("started")
+	return c
+}
+
+// hookOutput runs the hook once, which must exit with 0.
+func (c container) hookOutput() string {
+	c.t.Helper()
+	n := strings.Count(c.Stdout.String(), "\n")
+	fmt.Fprintln(c.stdin, n)
+
+	line := c.Await(fmt.Sprintf("hook %d: ", n))
+	output, ok := strings.CutPrefix(line, fmt.Sprintf("hook %d: 0", n))
+	if !ok {
+		c.t.Fatalf("got %q, want the exit code 0", line)
+	}
+	return strings.TrimSpace(output)
+}
+
+// awaitHook repeats the hook until its output has the given error, or is empty if there is none.
+// On a busy machine, the hook can time out.
+func (c container) awaitHook(want string) {
+	c.t.Helper()
+	verify.Eventually(c.t, "the hook gets a response", func() bool {
+		output := c.hookOutput()
+		matches := strings.Contains(output, want) && (output == "") == (want == "")
+		if !matches && !strings.Contains(output, "no response") {
+			c.t.Fatalf("the hook's output = %q, want %q", output, want)
+		}
+		return matches
+	})
+}
+
+func (c container) runHook() container {
+	c.t.Helper()
+	c.awaitHook("")
+	return c
+}
+
+func startWatchingPods(t *testing.T, settings ...string) (p, rival pod) {
+	r := redistest.Start(t)
+	return startOnRedis(t, r, append(settings, releaseOnExit)...), startOnRedis(t, r)
+}
+
+func TestLockIsReleasedWhenItsContainerExits(t *testing.T) {
+	t.Parallel()
+	p, rival := startWatchingPods(t)
+	for _, end := range []func(container){
+		func(c container) { c.Kill() },
+		func(c container) { fmt.Fprintln(c.stdin, "exit") },
+	} {
+		c := p.startContainer(t).runHook()
+		held := p.want(201, "", "POST report")
+		rival.want(409, "held", "POST report")
+
+		end(c)
+		next := rival.want(201, "", "POST report?wait=1m")
+		wantNext(t, next, held)
+		rival.release("report", next)
+	}
+
+	p.Await("watching a container")
+	p.Await(`"reason":"the container has exited","locks":1,"keys":["report"]`)
+	for line := range strings.Lines(p.Stderr.String()) {
+		if regexp.MustCompile(`"level":"(WARN|ERROR)".*(release-on-exit|lock lost)`).MatchString(line) {
+			t.Errorf("the sidecar logged %s, want no warning", line)
+		}
+	}
+}
+
+// The restarted command gets its old lock confirmed before the hook runs.
+func TestLateHookKeepsTheLocksOfItsContainer(t *testing.T) {
+	t.Parallel()
+	p, rival := startWatchingPods(t)
+	for _, key := range []string{"left", "repeated?owner=1", "read", "extended"} {
+		p.want(201, "", "POST "+key)
+	}
+
+	c := p.startContainer(t)
+	verify.Contains(t, "the refusal", p.want(409, "held", "POST left").Body, "until a DELETE")
+	p.want(200, "", "POST repeated?owner=1")
+	p.want(200, "", "GET read")
+	p.want(200, "", "PATCH extended")
+	p.want(201, "", "POST new")
+	c.runHook()
+
+	rival.want(201, "", "POST left?wait=1m")
+	for _, key := range []string{"repeated", "read", "extended", "new"} {
+		rival.want(409, "held", "POST "+key)
+		p.want(200, "", "GET "+key)
+	}
+}
+
+// A sidecar that resumes finds both the exit and a request of the restarted container. Either
+// can be first, so there are several rounds.
+func TestPausedSidecarKeepsTheLockOfTheRestartedContainer(t *testing.T) {
+	t.Parallel()
+	p, rival := startWatchingPods(t)
+	conn, err := net.Dial("tcp", strings.TrimPrefix(p.URL, "http://"))
+	verify.Error(t, err, nil)
+	defer conn.Close()
+	responses := bufio.NewReader(conn)
+
+	for round := range 20 {
+		key := fmt.Sprint("k", round)
+		send := func() { fmt.Fprintf(conn, "POST /locks/%s?owner=1 HTTP/1.1\r\nHost: localhost\r\n\r\n", key) }
+		receive := func() response {
+			raw, err := http.ReadResponse(responses, nil)
+			verify.Error(t, err, nil)
+			return sidecartest.ReadResponse(raw)
+		}
+
+		old := p.startContainer(t).runHook()
+		send()
+		before := receive()
+
+		p.Signal(syscall.SIGSTOP)
+		old.Kill()
+		send()
+		p.Signal(syscall.SIGCONT)
+
+		after := receive()
+		if after.Status != 201 {
+			t.Fatalf("round %d: the restarted container got %s, want a new grant", round, after)
+		}
+		wantNext(t, after, before)
+		rival.want(409, "held", "POST "+key)
+		p.release(key, after)
+	}
+}
+
+func TestHookThatThePausedSidecarReadsLaterReleasesOnlyOlderLocks(t *testing.T) {
+	t.Parallel()
+	p, rival := startWatchingPods(t)
+	p.want(201, "", "POST left")
+	c := p.startContainer(t)
+	p.want(201, "", "POST new")
+
+	p.Signal(syscall.SIGSTOP)
+	verify.Contains(t, "the hook's output", c.hookOutput(), "no response")
+	c.Kill()
+	p.Signal(syscall.SIGCONT)
+
+	// The sidecar cannot know that the next run has not used the second lock.
+	rival.want(201, "", "POST left?wait=1m")
+	p.want(200, "", "GET new")
+	p.startContainer(t).runHook()
+	rival.want(201, "", "POST new?wait=1m")
+}
+
+func TestRestartedSidecarWarnsUntilTheNextHook(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t)
+	settings := []string{releaseOnExit, "STATE_DIR=" + t.TempDir()}
+	first := startOnRedis(t, r, settings...)
+	c := first.startContainer(t).runHook()
+	first.want(201, "", "POST report?ttl=15s")
+	first.Kill()
+
+	second := startOnRedis(t, r, settings...)
+	verify.Contains(t, "the warning", second.Await("no container is watched"), `"key":"report"`)
+	c.Kill()
+	second.want(200, "", "GET report")
+
+	second.startContainer(t).runHook()
+	second.want(201, "", "POST report")
+}
+
+func TestHookUsesTheAPIToken(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "token")
+	verify.Error(t, os.WriteFile(file, []byte("0123456789abcdef\r\n"), 0o600), nil)
+	p := startPod(t, inMemory, releaseOnExit, "API_TOKEN_FILE="+file)
+
+	for _, settings := range [][]string{nil, {"API_TOKEN_FILE=" + file + "-missing"}} {
+		p.startContainer(t, settings...).awaitHook("the API token is missing or wrong")
+	}
+	p.Await("the API token is missing or wrong")
+
+	p.startContainer(t, "API_TOKEN_FILE="+file).runHook()
+	p.Await("watching a container")
+}
+
+// Kubernetes kills a container whose hook fails.
+func TestHookAlwaysExitsWithZero(t *testing.T) {
+	t.Parallel()
+	watching, plain := startPod(t, inMemory, releaseOnExit), startPod(t, inMemory)
+	watching.want(201, "", "POST report")
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	verify.Error(t, syscall.Mkfifo(pipe, 0o600), nil)
+
+	for want, args := range map[string][]string{
+		"LOCKSIDECAR_RELEASE_ON_EXIT=true": {"--url", plain.URL},
+		"shareProcessNamespace":            {"--url", watching.URL},
+		"no response":                      {"--url", watching.URL, "--token-file", pipe},
+		"invalid --url":                    {"--url", "nonsense"},
+		"same pod":                         {"--url", "http://locks.invalid:5625"},
+		"unknown flag":                     {"--all"},
+		"no arguments":                     {"app"},
+	} {
+		verify.Eventually(t, "the hook reports: "+want, func() bool { // on a busy machine, it can time out first
+			cmd := sidecartest.Command(t, sidecartest.Binary(t), nil, append([]string{"release-on-exit"}, args...)...)
+			return strings.Contains(sidecartest.Launch(t, cmd).WantExit(0).Stderr.String(), want)
+		})
+	}
+	watching.want(200, "", "GET report")
+	watching.Await("shareProcessNamespace")
+}
+
+func TestSocketExistsOnlyWithTheSetting(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]bool{releaseOnExit: true, "LOG_LEVEL=info": false} {
+		url := startPod(t, inMemory, setting).URL
+		sockets, err := os.ReadFile("/proc/net/unix")
+		verify.Error(t, err, nil)
+		name := "@locksidecar/" + url[strings.LastIndex(url, ":")+1:] + "\n"
+		verify.Equal(t, "with "+setting+", the socket exists", strings.Contains(string(sockets), name), want)
+	}
+}

@@ -1,0 +1,48 @@
+# Three replicas take turns, with curl alone. If the holder crashes, the next one takes over.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: worker
+spec:
+  replicas: 3
+  selector:
+    matchLabels: {app: worker}
+  template:
+    metadata:
+      labels: {app: worker, locksidecar.io/inject: "true"}
+      annotations:
+        # Releases the lock when this container exits. No other container of the pod may use unbound locks.
+        locksidecar.io/release-on-exit: app
+    spec:
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+      containers:
+        - name: app
+          image: curlimages/curl:8.17.0 # replace with your image
+          command:
+            - sh
+            - -c
+            - |
+              lock=$LOCKSIDECAR_URL/locks/report
+
+              # Process 1 ignores SIGTERM without a trap, and a trap can interrupt only "wait".
+              # The exit kills the current step, and then releases the lock.
+              trap 'exit 143' TERM
+              run() { "$@" & wait $!; }
+
+              while :; do
+                # The POST waits for the lock, but fails at once while Redis or a service mesh is not ready.
+                until run curl -fsS -X POST "$lock?wait=forever"; do run sleep 1; done
+
+                for step in $(seq 60); do
+                  # The lock can be lost, for example when Redis restarts. Keep each step under 2 s.
+                  curl -fsS -o /dev/null "$lock" || exit 1
+                  echo "working on step $step"
+                  run sleep 1 || exit 1 # replace with your work
+                done
+
+                curl -fsS -X DELETE "$lock" || exit 1
+              done
+          resources:
+            requests: {cpu: 10m, memory: 16Mi}
+            limits: {memory: 64Mi}
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

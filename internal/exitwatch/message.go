@@ -1,0 +1,37 @@
+package exitwatch
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+)
+
+// The hook and the sidecar exchange one datagram in each direction, on an abstract Unix socket.
+// Such a socket needs no shared volume, and reaches exactly as far as a loopback port. A datagram
+// stays queued after the hook has exited, so a paused sidecar handles it later.
+
+// maxMessageBytes limits a message and a response.
+const maxMessageBytes = 1024
+
+// message is the JSON that a hook sends, together with a pidfd. The hook's binary and the
+// sidecar's can have different versions, so fields may only be added.
+type message struct {
+	StartedMS  int64  `json:"started_ms"`            // of process 1, on CLOCK_BOOTTIME and rounded down
+	Namespace  string `json:"pid_namespace"`         // see pidNamespace
+	TokenHash  string `json:"token_hash,omitempty"`  // see hash
+	PidfdError string `json:"pidfd_error,omitempty"` // why the message has no pidfd
+}
+
+// response is the JSON that the sidecar sends after it has handled a message.
+type response struct {
+	Error string `json:"error,omitempty"`
+}
+
+// hash has a fixed length, unlike an API token or a path.
+func hash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:])
+}
+
+// socketForPort and socketForPath name the socket that belongs to an address of the lock API.
+func socketForPort(port string) string { return "@locksidecar/" + port }
+func socketForPath(path string) string { return "@locksidecar/" + hash(path) }

@@ -1,0 +1,13 @@
+package exitwatch
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// openPidfd needs Linux 5.3, and no permission over the process.
+func openPidfd(pid int) (int, error) {
+	fd, err := unix.PidfdOpen(pid, 0)
+	return fd, os.NewSyscallError("pidfd_open", err)
+}

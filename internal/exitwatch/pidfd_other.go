@@ -1,0 +1,5 @@
+//go:build !linux
+
+package exitwatch
+
+func openPidfd(int) (int, error) { return 0, errNeedsLinux }

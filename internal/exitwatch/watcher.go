@@ -1,0 +1,184 @@
+// Package exitwatch releases the unbound locks of a container that has exited.
+//
+// The sidecar cannot see which container sends a request. The user therefore states that
+// only one container uses unbound locks, and that container's postStart hook calls [Announce].
+// The hook sends one message to the [Watcher], which applies two rules:
+//
+//  1. At the exit, it releases all unbound locks. The message has a pidfd of the container's
+//     process 1. The kernel makes that descriptor readable only after it has killed and
+//     reaped every other process of the PID namespace.
+//  2. At the next start, it releases the unbound locks that no response has confirmed since
+//     process 1 started. This covers a run that exited before its hook, a restart of the
+//     sidecar, and kernels without pidfds.
+//
+// Rule 2 alone is not enough. A restarted script that exits when it finds its lock taken is
+// often gone before its hook runs, at every restart.
+//
+// The rules assume that a container restarts only after its previous run has exited, and that
+// the hook and the sidecar read the same CLOCK_BOOTTIME. They assume nothing about delays: the
+// hook runs beside the container's command, and the sidecar can be paused at any time.
+package exitwatch
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/base/clock"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+// hookDelay is how long a container may hold a lock before a missing hook is reported. The
+// command can acquire a lock before the hook has run, and a short TTL is renewed within a second.
+const hookDelay = 3 * time.Second
+
+// maxLoggedKeys limits the keys in the log line of a release.
+const maxLoggedKeys = 10
+
+var errSeveralContainers = errors.New("two running containers have the hook, so the sidecar cannot tell whose locks to release")
+
+// Config configures a Watcher. All fields are required unless stated otherwise.
+type Config struct {
+	// Release is the locker's ReleaseUnbound.
+	Release func(unconfirmedSince clock.Instant) []store.Key
+
+	// Token returns the current API token. Nil disables authentication.
+	Token func() (string, error)
+
+	Now clock.Func // the clock that the locker uses
+	Log *slog.Logger
+}
+
+// Watcher watches at most one container.
+type Watcher struct {
+	cfg Config
+
+	// mu is held from the test for an exit until the end of the resulting release. See Check.
+	mu          sync.Mutex
+	watched     *container    // nil if there is none
+	latestStart clock.Instant // the latest time to which rule 2 was applied
+	disabled    bool          // see errSeveralContainers
+
+	// warningDue means that no container is watched, and that this has not been logged yet.
+	warningDue atomic.Bool
+}
+
+// container is one run of a container, as its hook describes it.
+type container struct {
+	started   clock.Instant
+	namespace string // identifies its PID namespace
+	process   *pidfd // of its process 1; nil if the hook cannot open one
+	noProcess string // why process is nil
+}
+
+// New returns a Watcher. Call Serve to start it.
+func New(cfg Config) *Watcher {
+	w := &Watcher{cfg: cfg}
+	w.warningDue.Store(true)
+	return w
+}
+
+// Check releases the locks of the watched container if that has exited.
+//
+// It must precede every request. A sidecar that was paused can read a request of the restarted
+// container before it notices the exit. It would confirm a lock to that container, and then
+// release it.
+func (w *Watcher) Check() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.checkLocked()
+}
+
+func (w *Watcher) checkLocked() {
+	if w.watched == nil || !w.watched.process.exited() {
+		return
+	}
+
+	w.release(clock.Never, "the container has exited")
+	w.unwatchLocked()
+}
+
+// Renewing reports an automatic renewal of an unbound lock. It does not block.
+func (w *Watcher) Renewing(key store.Key, heldFor time.Duration) {
+	if heldFor >= hookDelay && w.warningDue.CompareAndSwap(true, false) {
+		w.cfg.Log.Warn("release-on-exit: renewing an unbound lock, but no container is watched; check the postStart hook", "key", key)
+	}
+}
+
+// announce applies a hook's message. It closes c.process unless it starts to watch it.
+func (w *Watcher) announce(c *container) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	defer func() {
+		if w.watched != c {
+			c.process.close()
+		}
+	}()
+
+	w.checkLocked()
+	switch {
+	case w.disabled:
+		return errSeveralContainers
+	case w.watched != nil && w.watched.namespace == c.namespace:
+		return nil // Kubernetes may run a hook twice
+	case w.watched != nil:
+		// This is permanent. Whenever one of the two exits or restarts, the other may hold
+		// locks, even if its own latest hook has not run yet.
+		w.disabled = true
+		w.unwatchLocked()
+		return errSeveralContainers
+	}
+
+	if c.started > w.latestStart {
+		w.latestStart = c.started
+		w.release(c.started, "the container has restarted")
+	}
+
+	switch {
+	case c.process == nil:
+		w.cfg.Log.Warn("release-on-exit: cannot watch the container; its locks are released only when it restarts", "err", c.noProcess)
+	case c.process.exited():
+		// Its next run may already have acquired locks, so rule 1 must not apply.
+	default:
+		w.watchLocked(c)
+	}
+	return nil
+}
+
+func (w *Watcher) watchLocked(c *container) {
+	w.watched = c
+	w.warningDue.Store(false)
+	w.cfg.Log.Info("release-on-exit: watching a container")
+
+	go func() {
+		c.process.await()
+		w.Check()
+	}()
+}
+
+func (w *Watcher) unwatchLocked() {
+	w.watched.process.close()
+	w.watched = nil
+	w.warningDue.Store(true)
+}
+
+// stop ends the watch without a release.
+func (w *Watcher) stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if w.watched != nil {
+		w.unwatchLocked()
+	}
+	w.warningDue.Store(false)
+}
+
+func (w *Watcher) release(unconfirmedSince clock.Instant, reason string) {
+	keys := w.cfg.Release(unconfirmedSince)
+	if len(keys) > 0 {
+		w.cfg.Log.Info("release-on-exit: releasing unbound locks", "reason", reason, "locks", len(keys), "keys", keys[:min(len(keys), maxLoggedKeys)])
+	}
+}

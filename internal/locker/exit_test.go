@@ -1,0 +1,188 @@
+package locker_test
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/base/clock"
+	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/store"
+)
+
+func (s *sidecar) wantReleased(since clock.Instant, want ...store.Key) {
+	s.env.t.Helper()
+	if got := s.ReleaseUnbound(since); !slices.Equal(got, want) {
+		s.env.t.Errorf("ReleaseUnbound() = %q, want %q", got, want)
+	}
+	s.env.advance(time.Millisecond)
+}
+
+func TestReleaseUnboundSelectsRenewedUnboundLocks(t *testing.T) {
+	simulate(t, func(e *env, s, other *sidecar) {
+		s.acquireAndClose("bare")
+		s.acquire("connected")
+		s.acquireAndClose("limited", maxHold(time.Hour))
+		s.acquireAndClose("minimum", minHold(time.Minute))
+		s.acquireAndClose("owned", owner("w1"))
+		s.acquireAndClose("permit", limit(2))
+		s.acquireAndClose("read", limit(store.Shared))
+		kept := []locker.Status{s.acquire("bound", bound), s.acquireAndClose("timed", noRenew), other.acquireAndClose("elsewhere")}
+		waiter := other.enqueue("bare")
+
+		s.wantReleased(clock.Never, "bare", "connected", "limited", "minimum", "owned", "permit", "read")
+
+		waiter.wantGrantedWithin(10 * time.Millisecond)
+		for _, key := range []store.Key{"connected", "limited", "owned", "permit", "read"} {
+			e.wantFree(key)
+			e.wantErr(s.release(key), locker.ErrNotHeld)
+		}
+		wantEqual(e, "state of a lock with a minimum hold", e.inspect("minimum").State, store.LockMinHold)
+		for _, grant := range kept {
+			wantEqual(e, "state of "+string(grant.Key), e.inspect(grant.Key).State, store.LockHeld)
+		}
+
+		wantEqual(e, "counted releases", s.counts.Get("released:unbound"), 7)
+		for _, cause := range locker.ReportedCauses {
+			wantEqual(e, "losses with the cause "+string(cause), s.counts.Get("lost:"+string(cause)), 0)
+		}
+	})
+}
+
+// The hook runs beside the container's command, which may be first to ask for its old lock.
+func TestReleaseUnboundKeepsWhatWasConfirmedSince(t *testing.T) {
+	for name, tt := range map[string]struct {
+		request func(s *sidecar, grant locker.Status)
+		kept    bool
+	}{
+		"repeated acquisition": {func(s *sidecar, _ locker.Status) { s.acquire("k", owner("1")) }, true},
+		"read":                 {func(s *sidecar, grant locker.Status) { s.wantHeld(grant) }, true},
+		"list":                 {func(s *sidecar, _ locker.Status) { s.AcknowledgeAll() }, true},
+		"extension":            {func(s *sidecar, grant locker.Status) { s.env.wantErr(s.extend(grant, locker.Terms{}), nil) }, true},
+		"new acquisition": {func(s *sidecar, grant locker.Status) {
+			s.env.wantErr(s.releaseGrant(grant), nil)
+			s.acquire("k")
+		}, true},
+		"refusal": {func(s *sidecar, _ locker.Status) { s.env.wantHeldErr(s.tryAcquire("k")) }, false},
+		"other owner": {func(s *sidecar, _ locker.Status) {
+			s.env.wantErr(s.acknowledge("k", locker.Handle{Owner: "2"}), locker.ErrOwnerMismatch)
+		}, false},
+		"status page": {func(s *sidecar, _ locker.Status) { s.List() }, false},
+		"renewals":    {func(s *sidecar, _ locker.Status) { s.env.advance(time.Minute) }, false},
+	} {
+		simulateCase(t, name, func(e *env, s, _ *sidecar) {
+			grant := s.acquireAndClose("k", owner("1"))
+			e.advance(time.Second)
+			restarted := e.now()
+			tt.request(s, grant)
+			e.advance(time.Second)
+
+			s.ReleaseUnbound(restarted)
+			e.advance(time.Millisecond)
+			wantEqual(e, "the lock is kept", e.inspect("k").State == store.LockHeld, tt.kept)
+		})
+	}
+}
+
+func TestReleaseUnboundAdmitsTheRestartedClient(t *testing.T) {
+	simulate(t, func(e *env, s, _ *sidecar) {
+		s.acquireAndClose("k")
+		e.advance(time.Second)
+		restarted := e.now()
+		waiter := s.enqueue("k")
+
+		s.wantReleased(restarted, "k")
+		waiter.wantGrantedWithin(10 * time.Millisecond)
+		s.wantReleased(restarted)
+		s.wantHeld(waiter.grant)
+	})
+}
+
+// The journal does not say when a client last used a lock.
+func TestRecoveredLockCountsAsConfirmedAtItsRecovery(t *testing.T) {
+	simulate(t, func(e *env, _, _ *sidecar) {
+		journal := newMemoryJournal()
+		useJournal := func(cfg *locker.Config) { cfg.Journal = journal }
+		first := e.startSidecar("c", useJournal)
+		first.acquireAndClose("k")
+		e.advance(time.Second)
+		containerStart := e.now()
+		e.advance(time.Second)
+		first.stop()
+
+		second := e.startSidecar("c", useJournal)
+		second.wantReleased(containerStart)
+		second.link.Inject(storeDown)
+		second.wantReleased(e.now(), "k")
+		second.stop()
+
+		third := e.startSidecar("c", useJournal)
+		e.wantErr(third.acknowledge("k", locker.Handle{}), locker.ErrNotHeld)
+		e.advance(time.Second)
+		e.wantFree("k")
+	})
+}
+
+func TestReleaseUnboundTellsWatchersFirst(t *testing.T) {
+	simulate(t, func(e *env, s, _ *sidecar) {
+		watch, err := s.Watch(s.acquireAndClose("k").ID)
+		e.wantErr(err, nil)
+
+		s.wantReleased(clock.Never, "k")
+		event, err := watch.Next(e.t.Context())
+		e.wantErr(err, nil)
+		wantEqual(e, "event", event.Kind, locker.EventReleased)
+		wantEqual(e, "state before the watch is closed", e.inspect("k").State, store.LockHeld)
+
+		watch.Close()
+		e.advance(time.Millisecond)
+		e.wantFree("k")
+	})
+}
+
+func TestOnlyAutomaticRenewalsOfUnboundLocksAreReported(t *testing.T) {
+	simulate(t, func(e *env, _, _ *sidecar) {
+		var mu sync.Mutex
+		var reported []string
+		s := e.startSidecar("c", func(cfg *locker.Config) {
+			cfg.OnUnboundRenewal = func(key store.Key, heldFor time.Duration) {
+				mu.Lock()
+				defer mu.Unlock()
+				reported = append(reported, fmt.Sprint(key, " ", heldFor > 5*time.Second))
+			}
+		})
+		s.acquireAndClose("unbound")
+		s.acquire("bound", bound)
+		timed := s.acquireAndClose("timed", noRenew)
+		e.advance(12 * time.Second)
+		e.wantErr(s.extend(timed, locker.Terms{}), nil)
+
+		mu.Lock()
+		defer mu.Unlock()
+		wantEqual(e, "reported renewals", fmt.Sprint(reported), "[unbound true]")
+	})
+}
+
+func TestRefusalSaysWhatEndsTheRenewal(t *testing.T) {
+	for name, tt := range map[string]struct {
+		options []option
+		want    locker.RenewalEnd
+	}{
+		"bare":          {nil, locker.UntilRelease},
+		"read lock":     {[]option{limit(store.Shared)}, locker.UntilRelease},
+		"max_hold":      {[]option{maxHold(time.Hour)}, locker.UntilReleaseOrMaxHold},
+		"final renewal": {[]option{maxHold(20 * time.Second)}, locker.NotRenewedHere},
+		"bound":         {[]option{bound}, locker.NotRenewedHere},
+		"renew=false":   {[]option{noRenew}, locker.NotRenewedHere},
+	} {
+		simulateCase(t, name, func(e *env, s, other *sidecar) {
+			s.acquire("k", tt.options...)
+			for _, d := range []time.Duration{0, time.Second} {
+				wantEqual(e, "RenewedUntil", wantErrType[*locker.HeldError](e, s.tryAcquire("k", wait(d))).RenewedUntil, tt.want)
+			}
+			wantEqual(e, "RenewedUntil in another sidecar", wantErrType[*locker.HeldError](e, other.tryAcquire("k")).RenewedUntil, locker.NotRenewedHere)
+		})
+	}
+}
