@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Every example must be admitted without warnings, and have a TTL that suits Leases.
+// Every example must be admitted without warnings. Those for Leases must have a TTL that suits them.
 func TestExampleManifests(t *testing.T) {
 	c := installed(t, minimal())
 	paths, err := filepath.Glob("../../examples/kubernetes/*.yaml")
@@ -57,6 +57,9 @@ func TestExampleManifests(t *testing.T) {
 				mustHaveLeaseTTL(t, app.Spec.InitContainers[0])
 				mustDefineNamespaceFirst(t, app.Spec.InitContainers[0])
 				mustLeaveUserToCluster(t, app.Spec)
+
+			case "curl.yaml": // for Redis, whose restart guard does not allow a longer TTL
+				checkExitSetUp(t, result.pod.Spec, completeExitSetUp())
 
 			case "cronjob-without-chart.yaml":
 				mustHaveLeaseTTL(t, app.Spec.Containers[0])

@@ -65,6 +65,7 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
       (list "DEFAULT_MAX_HOLD" .locks.maxHold)
       (list "METRIC_KEYS" (join "," .locks.metricKeys))
       (list "STATE_DIR" (and .locks.state.enabled "/var/lib/locksidecar"))
+      (list "RELEASE_ON_EXIT" (and .watchedContainer "true") .watchedContainer)
       (list "SHUTDOWN_MODE" (.termination.mode | default (ternary "guarded" "release" $native)))
       (list "SHUTDOWN_GRACE" (.termination.grace | default (ternary "1500ms" "25s" $native)))
       (list "LISTEN" (ternary "" (printf "127.0.0.1:%v,[::1]:%v" .api.port .api.port) (eq (int .api.port) 5625)))

@@ -122,6 +122,8 @@
     {{- include "locksidecar.variables" (dict "values" .Values) | nindent 4 }}
   validations:
     {{- include "locksidecar.annotationValidations" . }}
+    - expression: variables.release_on_exit == ""
+      message: {{ include "locksidecar.exitHookOnNamespace" . }}
     {{- $inherits := `!object.metadata.?annotations[?"locksidecar.io/key-prefix"].hasValue()` }}
     {{- include "locksidecar.prefixValidation" (dict "prefix" "string(variables.key_prefix)" "exempt" $inherits) }}
 {{- end }}

@@ -1,0 +1,279 @@
+package charttest
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/strategicpatch"
+	"sigs.k8s.io/yaml"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+const (
+	releaseOnExit = "release-on-exit"
+	exitHook      = "postStart: {exec: {command: [/opt/locksidecar/locksidecar, release-on-exit]}}"
+)
+
+// exitSetUp is what release-on-exit needs in a pod.
+type exitSetUp struct {
+	Setting  string
+	Hooks    map[string][]string // by container
+	Mounts   map[string]string   // the binary's directory, by application container
+	Installs []string            // the arguments of the container that copies the binary
+	Volume   bool
+}
+
+func exitSetUpOf(spec corev1.PodSpec) exitSetUp {
+	s := exitSetUp{Hooks: map[string][]string{}, Mounts: map[string]string{}}
+	s.Volume = slices.ContainsFunc(spec.Volumes, func(v corev1.Volume) bool { return v.Name == "locksidecar-bin" })
+	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
+		switch c.Name {
+		case "locksidecar":
+			s.Setting = exampleSetting(c, "RELEASE_ON_EXIT")
+			continue
+		case "locksidecar-bin":
+			s.Installs = c.Args
+			continue
+		}
+
+		if c.Lifecycle != nil && c.Lifecycle.PostStart != nil {
+			s.Hooks[c.Name] = c.Lifecycle.PostStart.Exec.Command
+		}
+		for _, m := range c.VolumeMounts {
+			if m.Name == "locksidecar-bin" {
+				s.Mounts[c.Name] = m.MountPath
+			}
+		}
+	}
+	return s
+}
+
+func completeExitSetUp() exitSetUp {
+	return exitSetUp{
+		Setting:  "true",
+		Hooks:    map[string][]string{"app": {"/opt/locksidecar/locksidecar", "release-on-exit"}},
+		Mounts:   map[string]string{"app": "/opt/locksidecar"},
+		Installs: []string{"install", "/opt/locksidecar"},
+		Volume:   true,
+	}
+}
+
+func checkExitSetUp(t *testing.T, spec corev1.PodSpec, want exitSetUp) {
+	t.Helper()
+	if diff := cmp.Diff(want, exitSetUpOf(spec)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// mustAdmit returns the pod after its admission, which must cause no warning.
+func (c *cluster) mustAdmit(t *testing.T, p *corev1.Pod) *corev1.Pod {
+	t.Helper()
+	result := c.create(t, p)
+	if result.denied != nil || len(result.warnings) > 0 {
+		t.Fatalf("denial = %v, warnings = %q; want neither", result.denied, result.warnings)
+	}
+	return result.pod
+}
+
+func TestReleaseOnExitChangesOnlyTheNamedContainer(t *testing.T) {
+	c := installed(t, minimal())
+	for _, text := range []string{
+		"",
+		"spec: {initContainers: [{name: init}], containers: [{name: helper}, {name: app, volumeMounts: [{name: a, mountPath: /a}]}]}",
+		"spec: {containers: [{lifecycle: {" + exitHook + "}}]}",
+	} {
+		app := pod(t, text, releaseOnExit, "app")
+		admitted := c.mustAdmit(t, app)
+		checkExitSetUp(t, admitted.Spec, completeExitSetUp())
+		verify.Equal(t, "evictable volumes", admitted.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"], "locksidecar-bin")
+		for _, workload := range workloads(app) {
+			c.apply(t, workload).checkWarning(t, "")
+		}
+	}
+
+	admitted := c.mustAdmit(t, pod(t, "spec: {containers: [{lifecycle: {preStop: {sleep: {seconds: 1}}}}, {name: helper}]}", releaseOnExit, "app", "bin", "true"))
+	want := completeExitSetUp()
+	want.Mounts["helper"] = "/opt/locksidecar"
+	checkExitSetUp(t, admitted.Spec, want)
+	verify.Equal(t, "the preStop hook is kept", admitted.Spec.Containers[0].Lifecycle.PreStop != nil, true)
+
+	checkExitSetUp(t, c.mustAdmit(t, pod(t, "", releaseOnExit, "")).Spec, exitSetUpOf(corev1.PodSpec{}))
+}
+
+func TestReleaseOnExitWithAnImageVolume(t *testing.T) {
+	want := completeExitSetUp()
+	want.Installs = nil
+	checkExitSetUp(t, installed(t, minimal().with("binVolume", "image")).mustAdmit(t, pod(t, "", releaseOnExit, "app")).Spec, want)
+}
+
+func TestReleaseOnExitIsDeniedWhereItCannotWork(t *testing.T) {
+	c := installed(t, minimal())
+	const ownSidecar = "initContainers: [{name: locksidecar, image: 'registry:5000/locksidecar:TAG', restartPolicy: Always}]"
+	for _, tt := range []struct{ text, container, want string }{
+		{"spec: {containers: [{}, {name: helper}]}", "ap", "must name one of the pod's containers (app, helper), got ap"},
+		{"spec: {containers: [{}, {name: helper}]}", "app,helper", "must name one of the pod's containers"},
+		{"spec: {initContainers: [{name: init}]}", "init", "must name one of the pod's containers"},
+		{"", "locksidecar", "must name one of the pod's containers"},
+		{"spec: {shareProcessNamespace: true}", "app", "shareProcessNamespace or hostPID"},
+		{"spec: {hostPID: true}", "app", "shareProcessNamespace or hostPID"},
+		{"spec: {containers: [{lifecycle: {postStart: {exec: {command: [warm-up]}}}}]}", "app", "already has one"},
+		{"spec: {containers: [{lifecycle: {postStart: {httpGet: {port: 80}}}}]}", "app", "already has one"},
+		{"spec: {" + ownSidecar + "}", "app", "has its own sidecar"},
+		{"spec: {" + strings.Replace(ownSidecar, "TAG", "0.8.0", 1) + ", containers: [{lifecycle: {" + exitHook + "}}]}", "app", "needs locksidecar 0.9.0"},
+	} {
+		t.Run(tt.text+" "+tt.container, func(t *testing.T) {
+			app := pod(t, tt.text, releaseOnExit, tt.container)
+			c.mustBeDenied(t, app, tt.want)
+			c.apply(t, workloads(app)[0]).checkWarning(t, tt.want)
+		})
+	}
+}
+
+// The hook of an older version exits with 64, and Kubernetes then kills the application.
+func TestReleaseOnExitIsDeniedWithAnOlderImage(t *testing.T) {
+	digest := "sha256:" + strings.Repeat("0", 64)
+	for tag, older := range map[string]bool{
+		"0.8.0": true, "v0.8.0-dirty": true, "0.1": true,
+		"0.9.0": false, "0.10.0": false, "1.0.8": false, "dev": false, "0123456789012345": false,
+	} {
+		t.Run(tag, func(t *testing.T) {
+			image := map[string]any{"tag": tag, "digest": digest}
+			if c, app := installed(t, minimal().with("image", image)), pod(t, "", releaseOnExit, "app"); older {
+				c.mustBeDenied(t, app, "needs locksidecar 0.9.0 or later, but the image is ghcr.io/locksidecar/locksidecar:"+tag)
+				c.mustAdmit(t, pod(t, ""))
+			} else {
+				c.mustAdmit(t, app)
+			}
+
+			library := values{}.with("locksidecar.image.tag", tag).with("locksidecar.extraEnv.LOCKSIDECAR_RELEASE_ON_EXIT", "true")
+			if _, err := helm("testdata/app", library, kube); (err != nil) != older || older && !strings.Contains(err.Error(), "0.9.0 or later") {
+				t.Errorf("the library chart's error = %v, want one only for an older version", err)
+			}
+		})
+	}
+
+	unguarded := installed(t, minimal().with("image.tag", "0.8.0").with("guard.enabled", false))
+	verify.Equal(t, "hooks without the guard", len(exitSetUpOf(unguarded.mustAdmit(t, pod(t, "", releaseOnExit, "app")).Spec).Hooks), 0)
+}
+
+func TestReleaseOnExitIsRefusedOnANamespace(t *testing.T) {
+	const want = "move it from the namespace"
+	inNamespace := pod(t, "metadata: {namespace: releases-on-exit}")
+
+	c := installed(t, minimal())
+	c.apply(t, namespace(t, "{annotations: {locksidecar.io/release-on-exit: app}}")).checkWarning(t, want)
+	c.mustBeDenied(t, inNamespace, want)
+
+	unguarded := installed(t, minimal().with("guard.enabled", false))
+	checkExitSetUp(t, unguarded.mustAdmit(t, inNamespace).Spec, exitSetUpOf(corev1.PodSpec{}))
+}
+
+func TestReleaseOnExitWarnsOfOtherContainersWithUnboundLocks(t *testing.T) {
+	c := installed(t, minimal())
+	for command, warns := range map[string]bool{
+		"curl -X POST localhost:5625/locks/migration":             true,
+		"url=$LOCKSIDECAR_URL; curl -X POST $url/locks/migration": true,
+		"/opt/locksidecar/locksidecar lock migration":             true,
+		"/opt/locksidecar/locksidecar exec migration -- migrate":  false,
+		"curl -N -d bind=connection localhost:5625/locks/leader":  false,
+		"curl -d renew=false localhost:5625/locks/leader":         false,
+		"rm /var/locks/app": false,
+	} {
+		t.Run(command, func(t *testing.T) {
+			want := ""
+			if warns {
+				want = "including those of other"
+			}
+
+			other := "{name: other, command: [sh, -c], args: ['" + command + "']}"
+			app := "{name: app, command: [curl, -XPOST, 'localhost:5625/locks/report']}"
+			for _, text := range []string{"spec: {containers: [" + app + ", " + other + "]}", "spec: {containers: [" + app + "], initContainers: [" + other + "]}"} {
+				c.create(t, pod(t, text, releaseOnExit, "app")).checkWarning(t, want)
+				c.create(t, pod(t, text)).checkWarning(t, "")
+			}
+		})
+	}
+}
+
+// documentedLines returns the YAML blocks in one section of the manual's page.
+func documentedLines(t *testing.T, heading string) (blocks []string) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/deploy/release-on-exit.md")
+	verify.Error(t, err, nil)
+
+	_, section, _ := strings.Cut(string(page), "\n### "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
+	for _, match := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, match[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("the page has no YAML under %q", heading)
+	}
+	return blocks
+}
+
+// withLines merges YAML into a value, as a reader would. Lists are merged by name.
+func withLines[T any](t *testing.T, value T, lines string) (result T) {
+	t.Helper()
+	original, err := yaml.Marshal(value)
+	verify.Error(t, err, nil)
+	original, err = yaml.YAMLToJSON(original)
+	verify.Error(t, err, nil)
+	patch, err := yaml.YAMLToJSON([]byte(lines))
+	verify.Error(t, err, nil)
+
+	merged, err := strategicpatch.StrategicMergePatch(original, patch, value)
+	verify.Error(t, err, nil)
+	verify.Error(t, yaml.UnmarshalStrict(merged, &result), nil)
+	return result
+}
+
+// The manual's lines for each method without the injector give the annotation's result.
+func TestDocumentedLinesEqualTheAnnotation(t *testing.T) {
+	c := installed(t, minimal())
+	check := func(t *testing.T, spec corev1.PodSpec) {
+		t.Helper()
+		checkExitSetUp(t, spec, completeExitSetUp())
+		verify.Equal(t, "the first init container", spec.InitContainers[0].Name, "locksidecar")
+		verify.Equal(t, "init containers", len(spec.InitContainers), 2)
+		verify.Equal(t, "containers", len(spec.Containers), 1)
+
+		labelled := pod(t, "")
+		labelled.Spec = spec
+		checkExitSetUp(t, c.mustAdmit(t, labelled).Spec, completeExitSetUp())
+	}
+
+	t.Run("plain manifest", func(t *testing.T) {
+		text, err := os.ReadFile("../../examples/kubernetes/without-chart.yaml")
+		verify.Error(t, err, nil)
+		spec := ofType[*appsv1.Deployment](decode(t, string(text)))[0].Spec.Template.Spec
+		check(t, withLines(t, spec, documentedLines(t, "Plain manifest")[0]))
+	})
+
+	t.Run("Kustomize", func(t *testing.T) {
+		deployment := workloads(pod(t, ""))[0].(*appsv1.Deployment)
+		deployment.Name = "shop"
+		deployment.Namespace = ""
+		built := kustomize(t, map[string]string{
+			"kustomization.yaml": "resources: [app.yaml]\ncomponents: [locksidecar]\n" + documentedLines(t, "Kustomize")[0],
+			"app.yaml":           manifest(t, deployment, true, true),
+		})
+		check(t, templateOf(built[0]).Spec)
+	})
+
+	t.Run("library chart", func(t *testing.T) {
+		lines := documentedLines(t, "Library chart")
+		var v values
+		verify.Error(t, yaml.Unmarshal([]byte(lines[0]), &v), nil)
+		spec := install(t, "testdata/app", v)[0].(*corev1.Pod).Spec
+		spec.Containers[0] = withLines(t, spec.Containers[0], lines[1])
+		check(t, spec)
+	})
+}
