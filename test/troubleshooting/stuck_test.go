@@ -14,6 +14,7 @@ func init() {
 	register(
 		walkThrough{heading: "A holder hangs", run: hungHolder},
 		walkThrough{heading: "A script forgot to release it", run: forgottenLock},
+		walkThrough{heading: "My restarted script cannot get its lock", run: restartedScript},
 		walkThrough{heading: "The run is done", run: doneRun},
 		walkThrough{heading: "A transaction blocks it", skips: stores.Only("only SQL can guard a lock", stores.Postgres), run: openTransaction},
 		walkThrough{heading: "Redis has restarted", skips: stores.Only("the page restarts one Redis server", stores.Single), run: restartedRedis},
@@ -33,6 +34,11 @@ func hungHolder(s *site) {
 
 func forgottenLock(s *site) {
 	s.startPod("web-0").Must(http.StatusCreated, "POST", "/locks/import", "owner=importer")
+	s.follow()
+}
+
+func restartedScript(s *site) {
+	s.startPod("web-0").Must(http.StatusCreated, "POST", "/locks/report", "")
 	s.follow()
 }
 
