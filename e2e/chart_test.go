@@ -41,6 +41,18 @@ func (h helm) run(args ...string) string {
 	return out
 }
 
+// installUntilCleanup installs a release, and uninstalls it when the test ends.
+func (h helm) installUntilCleanup(release, chart string, values []string) {
+	h.Helper()
+	h.run(append([]string{"install", release, chart}, values...)...)
+	h.Cleanup(func() {
+		uninstall := exec.Command(h.program, "uninstall", release, "--kubeconfig", h.kubeconfig, "--namespace", h.namespace)
+		if out, err := uninstall.CombinedOutput(); err != nil {
+			h.Errorf("helm uninstall: %v\n%s", err, out)
+		}
+	})
+}
+
 // kubectl runs kubectl, which must succeed, and returns its output and warnings.
 func (h helm) kubectl(args ...string) string {
 	h.Helper()

@@ -31,6 +31,7 @@ type kindCluster struct {
 
 	featureGates  map[string]bool
 	runtimeConfig map[string]string
+	kubeletConfig string // YAML
 
 	dir      string // temporary directory
 	name     string
@@ -143,9 +144,12 @@ func (c *kindCluster) create(size int) error {
 		config.Nodes = append(config.Nodes, kindconfig.Node{Role: role, ExtraMounts: []kindconfig.Mount{mount}})
 	}
 
+	kubelet := c.kubeletConfig
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); errors.Is(err, os.ErrNotExist) {
-		// By default, the kubelet refuses to start with cgroup v1.
-		config.KubeadmConfigPatches = []string{"kind: KubeletConfiguration\nfailCgroupV1: false\n"}
+		kubelet += "failCgroupV1: false\n" // by default, the kubelet refuses to start with cgroup v1
+	}
+	if kubelet != "" {
+		config.KubeadmConfigPatches = []string{"kind: KubeletConfiguration\n" + kubelet}
 	}
 
 	options := []cluster.CreateOption{

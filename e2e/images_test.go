@@ -27,14 +27,14 @@ import (
 type images struct {
 	sidecar string // locksidecar
 	worker  string // e2e/worker
-	tools   string // sh, cat, curl, date, grep, mv, sleep
+	tools   string // sh, cat, curl, date, grep, mv, seq, sleep
 	redis   string // redis-server, redis-cli, redis-sentinel, sh
 	etcd    string // etcd, etcdctl
 }
 
 // The host binaries in each image, mapped to their Debian packages.
 var (
-	toolPrograms  = map[string]string{"dash": "dash", "cat": "coreutils", "curl": "curl", "date": "coreutils", "grep": "grep", "mv": "coreutils", "sleep": "coreutils"}
+	toolPrograms  = map[string]string{"dash": "dash", "cat": "coreutils", "curl": "curl", "date": "coreutils", "grep": "grep", "mv": "coreutils", "seq": "coreutils", "sleep": "coreutils"}
 	redisPrograms = map[string]string{"redis-server": "redis-server", "redis-cli": "redis-tools", "dash": "dash"}
 	etcdPrograms  = map[string]string{"etcd": "etcd-server", "etcdctl": "etcd-client"}
 )

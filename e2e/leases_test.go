@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -25,13 +24,7 @@ func installChartForLeases(chart string, s, release *scenario, overrides ...stri
 	h := newHelm(release)
 	store := []string{"store.type=kubernetes", "store.kubernetes.namespaces={" + s.namespace + "}"}
 	values := helm{scenario: s}.values(append(store, overrides...)...)
-	h.run(append([]string{"install", s.namespace, chart}, values...)...)
-	s.Cleanup(func() {
-		uninstall := exec.Command(h.program, "uninstall", s.namespace, "--kubeconfig", h.kubeconfig, "--namespace", h.namespace)
-		if out, err := uninstall.CombinedOutput(); err != nil {
-			s.Errorf("helm uninstall: %v\n%s", err, out)
-		}
-	})
+	h.installUntilCleanup(s.namespace, chart, values)
 
 	s.awaitInjection("30s")
 	return h

@@ -1,0 +1,266 @@
+package e2e
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/locksidecar/locksidecar/e2e/journal"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+var releaseOnExit = map[string]string{"locksidecar.io/release-on-exit": "app"}
+
+// TestCurlExample runs the unmodified example on Redis, in a restricted namespace. It is not
+// parallel, because other scenarios could delay a handover beyond its limit.
+func TestCurlExample(t *testing.T) {
+	skipIfShort(t)
+	s := getCluster(t).newScenario(t, "curl")
+	s.loadExampleImages()
+	s.enforceRestricted()
+	s.useDedicatedRedis("--save", "")
+	h := s.installForRedis("redis.restartGuard=30s")
+
+	h.kubectl("apply", "--warnings-as-errors", "--filename", filepath.Join(examples, "curl.yaml"))
+	stopRecording := s.recordExampleLogs()
+	defer stopRecording()
+	h.kubectl("rollout", "status", "--timeout=2m", "deployment/worker")
+
+	// A lock that only expires would take at least two thirds of its TTL of 30 s.
+	const handoverLimit = 10 * time.Second
+	crash := func(what, script string) *corev1.ContainerStateTerminated {
+		holder := s.awaitNewWork(time.Now())
+		restarts := containerStatus(s.pod(holder), "app").RestartCount
+		start := time.Now()
+
+		var ended *corev1.ContainerStateTerminated
+		s.eventually(time.Minute, "the holder's container has exited", func() (bool, string) {
+			status := containerStatus(s.pod(holder), "app")
+			ended = status.State.Terminated
+			if status.RestartCount > restarts || status.State.Waiting != nil {
+				ended = status.LastTerminationState.Terminated
+			}
+			if ended == nil && len(s.holdsSince(start)) == 0 {
+				_, _ = s.execute(s.ctx(), s.namespace, holder, "app", "sh", "-c", script) // it dies with the container
+			}
+			return ended != nil, asJSON(status)
+		})
+
+		s.awaitHandover(what, start, handoverLimit)
+		s.awaitSidecarLog(holder, "the container has exited")
+		return ended
+	}
+
+	// The script exits with 1 if its current step fails.
+	verify.Equal(t, "exit code after a failed step", crash("exit 1", "kill -KILL -1").ExitCode, 1)
+
+	// With cgroup v2, the kernel kills the whole container. With v1 it kills one process, which must be the script.
+	const useAllMemory = `echo 1000 >/proc/1/oom_score_adj; echo 0 >/proc/self/oom_score_adj; x=x; while :; do x=$x$x; done`
+	verify.Equal(t, "reason of the second exit", crash("an OOM kill", useAllMemory).Reason, "OOMKilled")
+
+	for _, pod := range s.podsOf("worker") {
+		s.wantNoExitWarning(pod.Name)
+	}
+
+	replaced := s.awaitNewWork(time.Now())
+	start := time.Now()
+	h.kubectl("rollout", "restart", "deployment/worker")
+	h.kubectl("rollout", "status", "--timeout=2m", "deployment/worker")
+	h.kubectl("wait", "--for=delete", "--timeout=20s", "pod/"+replaced) // less than the grace period
+	s.awaitHandover("a rollout", start, handoverLimit)
+	s.eventually(time.Minute, "only the new pods are left", func() (bool, string) { return len(s.podsOf("worker")) == 3, "" })
+
+	// The holder finds the loss, and the restart guard then delays the next one.
+	s.awaitNewWork(time.Now())
+	start = time.Now()
+	s.signal("redis", "redis", "KILL")
+	s.awaitHandover("a restart of Redis", start, time.Minute)
+
+	s.awaitNewWork(time.Now().Add(3 * time.Second))
+	stopRecording()
+	s.checkMutualExclusion()
+	for _, pod := range s.podsOf("worker") {
+		s.wantNoExitWarning(pod.Name)
+	}
+
+	// After a crash, this script would exit at a 409, often before its hook has run.
+	t.Run("a script that does not wait", func(t *testing.T) {
+		s := s.forSubtest(t)
+		spec := s.idlePodSpec()
+		spec.Containers[0].Command = []string{"sh", "-c", `curl -f -X POST $LOCKSIDECAR_URL/locks/once || exit; sleep 5; exit 1`}
+		s.startWatchedPod("once", spec)
+
+		const crashes = 3
+		s.eventually(2*time.Minute, "every run has acquired the lock", func() (bool, string) {
+			status := containerStatus(s.pod("once"), "app")
+			if last := status.LastTerminationState.Terminated; last != nil && last.ExitCode != 1 {
+				t.Fatalf("a run exited with %d, want 1, after its work", last.ExitCode)
+			}
+			return strings.Count(s.sidecarLog("once"), "the container has exited") >= crashes, asJSON(status)
+		})
+		s.wantNoExitWarning("once")
+	})
+}
+
+// installForRedis installs the chart for the scenario's namespace and Redis.
+func (s *scenario) installForRedis(overrides ...string) helm {
+	s.Helper()
+	h := newHelm(s)
+	h.installUntilCleanup(s.namespace, "../charts/locksidecar", h.values(overrides...))
+	s.awaitInjection("30s")
+	return h
+}
+
+func (s *scenario) startWatchedPod(name string, spec corev1.PodSpec) {
+	s.Helper()
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: injectLabel, Annotations: releaseOnExit}, Spec: spec}
+	if _, err := s.client.CoreV1().Pods(s.namespace).Create(s.ctx(), pod, metav1.CreateOptions{}); err != nil {
+		s.Fatal(err)
+	}
+}
+
+// podsOf returns nothing after an error.
+func (s *scenario) podsOf(app string) []corev1.Pod {
+	pods, err := s.client.CoreV1().Pods(s.namespace).List(s.ctx(), metav1.ListOptions{LabelSelector: "app=" + app})
+	if err != nil {
+		return nil
+	}
+	return pods.Items
+}
+
+func (s *scenario) sidecarLog(pod string) string {
+	log, _ := s.client.CoreV1().Pods(s.namespace).GetLogs(pod, &corev1.PodLogOptions{Container: sidecarName}).DoRaw(s.ctx())
+	return string(log)
+}
+
+func (s *scenario) awaitSidecarLog(pod, text string) {
+	s.Helper()
+	s.eventually(time.Minute, "the sidecar of "+pod+" logs: "+text, func() (bool, string) {
+		log := s.sidecarLog(pod)
+		return strings.Contains(log, text), log
+	})
+}
+
+func (s *scenario) wantNoExitWarning(pod string) {
+	s.Helper()
+	s.awaitSidecarLog(pod, "watching a container")
+	if log := s.sidecarLog(pod); strings.Contains(log, `"level":"WARN","msg":"release-on-exit`) {
+		s.Errorf("the sidecar of %s logged\n%s\nwant no warning about release-on-exit", pod, log)
+	}
+}
+
+// awaitNewWork returns a pod that works after the given time, and is not about to release its lock.
+func (s *scenario) awaitNewWork(after time.Time) (pod string) {
+	s.Helper()
+	s.eventually(2*time.Minute, "a replica works", func() (bool, string) {
+		holds := journal.Holds(s.events())
+		if len(holds) == 0 {
+			return false, "no hold"
+		}
+		last := holds[len(holds)-1]
+		pod, _, _ = strings.Cut(last.Worker, ".")
+		return last.To.After(after) && last.To.Sub(last.From) < 40*time.Second, last.String()
+	})
+	return pod
+}
+
+func (s *scenario) holdsSince(start time.Time) []journal.Hold {
+	s.Helper()
+	return slices.DeleteFunc(journal.Holds(s.events()), func(h journal.Hold) bool { return h.From.Before(start) })
+}
+
+// awaitHandover waits for a new holder, and checks each time without work since start.
+func (s *scenario) awaitHandover(what string, start time.Time, limit time.Duration) {
+	s.Helper()
+	s.await(2*time.Minute, "a replica has the lock after "+what, func(e journal.Event) bool { return e.Kind == journal.Enter && e.At.After(start) })
+
+	holds := journal.Holds(s.events())
+	for i := 1; i < len(holds); i++ {
+		if holds[i].From.Before(start) {
+			continue
+		}
+		gap := holds[i].From.Sub(holds[i-1].To)
+		s.Logf("after %s, the next holder began %s after the start of the previous holder's last step", what, gap.Round(time.Millisecond))
+		if gap > limit {
+			s.Errorf("nobody worked for %s after %s, want at most %s", gap, what, limit)
+		}
+	}
+}
+
+// recordExampleLogs converts the logs of the example's containers to the journal, because a
+// restricted pod cannot mount that. The example prints each grant, and a line before each step.
+func (s *scenario) recordExampleLogs() (stop func()) {
+	done := make(chan struct{})
+	var running sync.WaitGroup
+	running.Go(func() {
+		var followed sync.Map // by container ID
+		for {
+			for _, pod := range s.podsOf("worker") {
+				status := containerStatus(&pod, "app")
+				if status.State.Running == nil {
+					continue
+				}
+				if _, known := followed.LoadOrStore(status.ContainerID, true); !known {
+					go func() {
+						if s.followExampleLog(pod.Name, fmt.Sprint(pod.Name, ".", status.RestartCount)) != nil {
+							followed.Delete(status.ContainerID)
+						}
+					}()
+				}
+			}
+
+			select {
+			case <-done:
+				return
+			case <-time.After(200 * time.Millisecond):
+			}
+		}
+	})
+
+	return sync.OnceFunc(func() {
+		close(done)
+		running.Wait()
+	})
+}
+
+// followExampleLog returns when the container or the test ends. After an error, it has recorded nothing.
+func (s *scenario) followExampleLog(pod, worker string) error {
+	log, err := s.client.CoreV1().Pods(s.namespace).GetLogs(pod, &corev1.PodLogOptions{Container: "app", Follow: true, Timestamps: true}).Stream(s.ctx())
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+
+	file, err := os.Create(filepath.Join(s.dir, worker+".log"))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+
+	var grant struct {
+		FencingToken uint64 `json:"fencing_token"`
+	}
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		timestamp, text, _ := strings.Cut(lines.Text(), " ")
+		at, _ := time.Parse(time.RFC3339Nano, timestamp)
+
+		kind := journal.Beat
+		if json.Unmarshal([]byte(text), &grant) == nil {
+			kind = journal.Enter
+		} else if !strings.HasPrefix(text, "working") {
+			continue
+		}
+		fmt.Fprintln(file, journal.Event{At: at, Kind: kind, Key: "report", Fence: grant.FencingToken, Worker: worker})
+	}
+	return nil
+}
