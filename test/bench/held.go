@@ -181,15 +181,21 @@ func (r *runner) killHolder(sidecars []*process, next worker) time.Duration {
 		check(fmt.Errorf("first event = %q, want held", first[:n]))
 	}
 
+	return r.handoverAfterKill(curl, sidecars[1:], next)
+}
+
+// handoverAfterKill lets next wait on its sidecar, and returns the time from the kill of the
+// lock's holder until next gets the lock.
+func (r *runner) handoverAfterKill(holder *exec.Cmd, nextSidecar []*process, next worker) time.Duration {
 	granted := make(chan error)
 	go func() { granted <- next.Acquire() }()
-	r.awaitWaiters(sidecars[1:], 1)
+	r.awaitWaiters(nextSidecar, 1)
 	time.Sleep(5 * time.Millisecond) // let the queue entry reach Redis
 	start := time.Now()
-	check(curl.Process.Kill())
+	check(holder.Process.Kill())
 	check(<-granted)
 	elapsed := time.Since(start)
-	_ = curl.Wait() // reports the kill
+	_ = holder.Wait() // reports the kill
 	check(next.Release())
 	return elapsed
 }

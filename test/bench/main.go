@@ -42,6 +42,8 @@ var benchmarks = slices.Concat(
 		{name: "redis-cpu", measure: redisCPU},
 		{name: "semaphore", measure: semaphore},
 		{name: "killed", measure: killed},
+		{name: "release-on-exit/killed", measure: containerKilled},
+		{name: "release-on-exit/cost", measure: releaseOnExitCost},
 		{name: "redlock", measure: redlock, redlocks: 1},
 		{name: "etcd", measure: etcd},
 		{name: "postgres", measure: postgres},

@@ -16,10 +16,12 @@ const (
 	maxHandoverTraffic = 4    // × that with a tenth of the waiting sidecars
 	maxGrowth          = 12   // × the cost of a tenth of the waiters or replicas
 	maxRegression      = 1.1  // × the previous release
+	maxSettingCost     = 1.05 // × a plain cycle without release-on-exit
 	maxCuratorCycle    = 1.5  // × InterProcessMutex
 	maxCuratorHandover = 3    // × InterProcessMutex
 
 	maxDeadWaiterSeconds = 8
+	maxExitHandoverMS    = 50 // p99
 	maxTickDelayMS       = 50 // p99 on Redis
 	maxSchedulesMiB      = 10 // for 1,000 idle schedules
 	maxIdleMiB           = 6
