@@ -92,7 +92,9 @@ var commandsOfOtherTools = map[string]string{
 // suggestCommand adds the right command to the error about an unknown one.
 func suggestCommand(cmd *cobra.Command, args []string, err error) error {
 	if !cmd.HasParent() && len(args) > 0 && commandsOfOtherTools[args[0]] != "" {
-		return fmt.Errorf("%w; run: %s", err, commandsOfOtherTools[args[0]])
+		// Cobra may have appended similar names, such as release-on-exit for release.
+		firstLine, _, _ := strings.Cut(err.Error(), "\n")
+		return fmt.Errorf("%s; run: %s", firstLine, commandsOfOtherTools[args[0]])
 	}
 	return err
 }
