@@ -144,6 +144,7 @@ func TestLateHookKeepsTheLocksOfItsContainer(t *testing.T) {
 		rival.want(409, "held", "POST "+key)
 		p.want(200, "", "GET "+key)
 	}
+	verify.Contains(t, "the warning", p.Await("keeping locks of an earlier run"), `"keys":["extended","read","repeated"]`)
 }
 
 // A sidecar that resumes finds both the exit and a request of the restarted container. Either
@@ -234,6 +235,26 @@ func TestHookUsesTheAPIToken(t *testing.T) {
 
 	p.startContainer(t, "API_TOKEN_FILE="+file).runHook()
 	p.Await("watching a container")
+}
+
+func TestHookReachesASidecarOnAUnixSocket(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp("", "api") // the path of a socket must be short
+	verify.Error(t, err, nil)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+
+	url := "unix://" + filepath.Join(dir, "socket")
+	p := startPod(t, inMemory, releaseOnExit, "LISTEN="+url)
+	p.URL = url
+	p.startContainer(t).runHook()
+	p.Await("watching a container")
+}
+
+// A user who guesses this name must not be sent to the hook, which exits with 0.
+func TestReleaseIsNotCorrectedToTheHook(t *testing.T) {
+	t.Parallel()
+	release := sidecartest.Launch(t, sidecartest.Command(t, sidecartest.Binary(t), nil, "release", "report"))
+	release.WantExit(64, `"locksidecar"; run: locksidecar unlock KEY`)
 }
 
 // Kubernetes kills a container whose hook fails.

@@ -5,8 +5,7 @@ import (
 	"encoding/hex"
 )
 
-// The hook and the sidecar exchange one datagram in each direction, on an abstract Unix socket.
-// Such a socket needs no shared volume, and reaches exactly as far as a loopback port. A datagram
+// The hook and the sidecar exchange one datagram in each direction, on a Unix socket. A datagram
 // stays queued after the hook has exited, so a paused sidecar handles it later.
 
 // maxMessageBytes limits a message and a response.
@@ -26,12 +25,16 @@ type response struct {
 	Error string `json:"error,omitempty"`
 }
 
-// hash has a fixed length, unlike an API token or a path.
+// hash has a fixed length, unlike an API token.
 func hash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:])
 }
 
-// socketForPort and socketForPath name the socket that belongs to an address of the lock API.
+// Exactly those processes must reach the socket that can reach the lock API.
+
+// socketForPort names an abstract socket, which like a loopback port belongs to the pod's network.
 func socketForPort(port string) string { return "@locksidecar/" + port }
-func socketForPath(path string) string { return "@locksidecar/" + hash(path) }
+
+// socketForPath names a file beside the lock API's socket. It gets the same mode.
+func socketForPath(path string) string { return path + ".exit" }

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"os"
 	"runtime"
 	"slices"
 	"strconv"
@@ -51,7 +53,7 @@ func Listen(api []net.Listener) (Sockets, error) {
 
 	var sockets Sockets
 	for _, name := range slices.Compact(names) {
-		socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: name})
+		socket, err := listen(name)
 		if err != nil {
 			sockets.Close()
 			return nil, err
@@ -61,17 +63,32 @@ func Listen(api []net.Listener) (Sockets, error) {
 	return sockets, nil
 }
 
-// Close closes all sockets.
+func listen(name string) (*net.UnixConn, error) {
+	// This process has the lock API's socket, so a file can only be an earlier sidecar's.
+	removeSocketFile(name)
+
+	previous := unix.Umask(0o117)
+	defer unix.Umask(previous)
+	return net.ListenUnixgram("unixgram", &net.UnixAddr{Name: name})
+}
+
+// Close closes all sockets, and removes their files. It can be called again.
 func (s Sockets) Close() {
 	for _, socket := range s {
-		socket.Close()
+		if socket.Close() == nil {
+			removeSocketFile(socket.LocalAddr().String())
+		}
+	}
+}
+
+func removeSocketFile(name string) {
+	if info, err := os.Lstat(name); err == nil && info.Mode().Type() == fs.ModeSocket {
+		_ = os.Remove(name)
 	}
 }
 
 // Serve handles the messages of hooks until ctx is done. It then closes the sockets.
 func (w *Watcher) Serve(ctx context.Context, sockets Sockets) {
-	context.AfterFunc(ctx, sockets.Close)
-
 	var loops sync.WaitGroup
 	for _, socket := range sockets {
 		loops.Go(func() {
@@ -81,6 +98,9 @@ func (w *Watcher) Serve(ctx context.Context, sockets Sockets) {
 			}
 		})
 	}
+
+	<-ctx.Done()
+	sockets.Close()
 	loops.Wait()
 	w.stop()
 }

@@ -34,15 +34,15 @@ import (
 // command can acquire a lock before the hook has run, and a short TTL is renewed within a second.
 const hookDelay = 3 * time.Second
 
-// maxLoggedKeys limits the keys in the log line of a release.
+// maxLoggedKeys limits the keys in one log line.
 const maxLoggedKeys = 10
 
-var errSeveralContainers = errors.New("two running containers have the hook, so the sidecar cannot tell whose locks to release")
+var errSeveralContainers = errors.New("two running containers have the hook, so the sidecar cannot tell whose locks to release; leave the hook in one container, and recreate the pod")
 
 // Config configures a Watcher. All fields are required unless stated otherwise.
 type Config struct {
 	// Release is the locker's ReleaseUnbound.
-	Release func(unconfirmedSince clock.Instant) []store.Key
+	Release func(unconfirmedSince clock.Instant) (released, kept []store.Key)
 
 	// Token returns the current API token. Nil disables authentication.
 	Token func() (string, error)
@@ -177,8 +177,13 @@ func (w *Watcher) stop() {
 }
 
 func (w *Watcher) release(unconfirmedSince clock.Instant, reason string) {
-	keys := w.cfg.Release(unconfirmedSince)
-	if len(keys) > 0 {
-		w.cfg.Log.Info("release-on-exit: releasing unbound locks", "reason", reason, "locks", len(keys), "keys", keys[:min(len(keys), maxLoggedKeys)])
+	released, kept := w.cfg.Release(unconfirmedSince)
+	if len(released) > 0 {
+		w.cfg.Log.Info("release-on-exit: releasing unbound locks", "reason", reason, "locks", len(released), "keys", firstKeys(released))
+	}
+	if len(kept) > 0 {
+		w.cfg.Log.Warn("release-on-exit: keeping locks of an earlier run, because the restarted container may use them", "locks", len(kept), "keys", firstKeys(kept))
 	}
 }
+
+func firstKeys(keys []store.Key) []store.Key { return keys[:min(len(keys), maxLoggedKeys)] }

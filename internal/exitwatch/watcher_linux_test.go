@@ -41,14 +41,14 @@ type fixture struct {
 }
 
 func start(t *testing.T, token func() (string, error)) *fixture {
-	api, err := net.Listen("unix", filepath.Join(t.TempDir(), "api"))
+	api, err := net.Listen("tcp", "127.0.0.1:0")
 	verify.Error(t, err, nil)
 	t.Cleanup(func() { api.Close() })
 	sockets, err := Listen([]net.Listener{api})
 	verify.Error(t, err, nil)
 
 	f := &fixture{t: t}
-	f.socket, err = socketForURL("unix://" + api.Addr().String())
+	f.socket, err = socketForURL("http://" + api.Addr().String())
 	verify.Error(t, err, nil)
 	f.Watcher = New(Config{
 		Release: f.recordRelease,
@@ -67,7 +67,7 @@ func start(t *testing.T, token func() (string, error)) *fixture {
 	return f
 }
 
-func (f *fixture) recordRelease(since clock.Instant) []store.Key {
+func (f *fixture) recordRelease(since clock.Instant) (released, kept []store.Key) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -76,7 +76,7 @@ func (f *fixture) recordRelease(since clock.Instant) []store.Key {
 		what = "before " + time.Duration(since).String()
 	}
 	f.releases = append(f.releases, what)
-	return []store.Key{"report"}
+	return []store.Key{"report"}, nil
 }
 
 func (f *fixture) Write(p []byte) (int, error) {
@@ -323,6 +323,30 @@ func TestFloodLeavesTheWatchIntact(t *testing.T) {
 	r.exit()
 	f.Check()
 	f.wantReleases("before 1s", "all")
+}
+
+func TestSocketBesideAUnixSocketHasItsMode(t *testing.T) {
+	api, err := net.Listen("unix", filepath.Join(t.TempDir(), "api"))
+	verify.Error(t, err, nil)
+	defer api.Close()
+	path := socketForPath(api.Addr().String())
+
+	killed, err := Listen([]net.Listener{api})
+	verify.Error(t, err, nil)
+	killed[0].Close() // leaves the file
+	sockets, err := Listen([]net.Listener{api})
+	verify.Error(t, err, nil)
+	info, err := os.Stat(path)
+	verify.Error(t, err, nil)
+	verify.Equal(t, "mode", info.Mode(), os.ModeSocket|0o660)
+
+	sockets.Close()
+	_, err = os.Stat(path)
+	verify.Error(t, err, os.ErrNotExist)
+
+	verify.Error(t, os.WriteFile(path, nil, 0o600), nil)
+	_, err = Listen([]net.Listener{api})
+	verify.Error(t, err, unix.EADDRINUSE)
 }
 
 func TestSocketForURL(t *testing.T) {

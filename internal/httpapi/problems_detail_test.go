@@ -34,9 +34,9 @@ func TestRefusalByARenewedUnboundLockSaysHowItEnds(t *testing.T) {
 	exclusive := store.LockInfo{State: store.LockHeld, Holder: &store.Holder{Pod: "web-0"}}
 	semaphore := store.LockInfo{State: store.LockHeld, Limit: 2, HolderCount: 2}
 	for want, refusal := range map[string]*locker.HeldError{
-		"renews it until a DELETE; a crash":                 {LockInfo: exclusive, RenewedUntil: locker.UntilRelease},
-		"renews it until a DELETE or its max_hold; a crash": {LockInfo: exclusive, RenewedUntil: locker.UntilReleaseOrMaxHold},
-		"2 holders is reached; a client of this sidecar":    {LockInfo: semaphore, RenewedUntil: locker.UntilRelease},
+		"until a DELETE; without release-on-exit":   {LockInfo: exclusive, RenewedUntil: locker.UntilRelease},
+		"until a DELETE or its max_hold; without":   {LockInfo: exclusive, RenewedUntil: locker.UntilReleaseOrMaxHold},
+		"2 holders is reached; this sidecar renews": {LockInfo: semaphore, RenewedUntil: locker.UntilRelease},
 	} {
 		verify.Contains(t, "detail", problemOf(refusal).Detail, want)
 	}

@@ -14,7 +14,7 @@ import (
 
 func (s *sidecar) wantReleased(since clock.Instant, want ...store.Key) {
 	s.env.t.Helper()
-	if got := s.ReleaseUnbound(since); !slices.Equal(got, want) {
+	if got, _ := s.ReleaseUnbound(since); !slices.Equal(got, want) {
 		s.env.t.Errorf("ReleaseUnbound() = %q, want %q", got, want)
 	}
 	s.env.advance(time.Millisecond)
@@ -79,7 +79,8 @@ func TestReleaseUnboundKeepsWhatWasConfirmedSince(t *testing.T) {
 			tt.request(s, grant)
 			e.advance(time.Second)
 
-			s.ReleaseUnbound(restarted)
+			_, older := s.ReleaseUnbound(restarted)
+			wantEqual(e, "the lock is reported as an older one", len(older) == 1, tt.kept && name != "new acquisition")
 			e.advance(time.Millisecond)
 			wantEqual(e, "the lock is kept", e.inspect("k").State == store.LockHeld, tt.kept)
 		})
@@ -113,7 +114,9 @@ func TestRecoveredLockCountsAsConfirmedAtItsRecovery(t *testing.T) {
 		first.stop()
 
 		second := e.startSidecar("c", useJournal)
-		second.wantReleased(containerStart)
+		released, kept := second.ReleaseUnbound(containerStart)
+		wantEqual(e, "released and kept locks", fmt.Sprint(released, kept), "[] [k]")
+		e.advance(time.Millisecond)
 		second.link.Inject(storeDown)
 		second.wantReleased(e.now(), "k")
 		second.stop()
