@@ -125,8 +125,12 @@ func TestReleaseOnExitIsDeniedWhereItCannotWork(t *testing.T) {
 		{"spec: {hostPID: true}", "app", "shareProcessNamespace or hostPID"},
 		{"spec: {containers: [{lifecycle: {postStart: {exec: {command: [warm-up]}}}}]}", "app", "already has one"},
 		{"spec: {containers: [{lifecycle: {postStart: {httpGet: {port: 80}}}}]}", "app", "already has one"},
+		{"spec: {containers: [{volumeMounts: [{name: data, mountPath: /opt/locksidecar}]}]}", "app", "mounts another volume there"},
+		{"spec: {containers: [{}, {name: helper, lifecycle: {" + exitHook + "}}]}", "app", "but app and helper do"},
+		{"spec: {containers: [{lifecycle: {" + exitHook + "}}, {name: helper, lifecycle: {" + exitHook + "}}]}", "", "but app and helper do"},
 		{"spec: {" + ownSidecar + "}", "app", "has its own sidecar"},
-		{"spec: {" + strings.Replace(ownSidecar, "TAG", "0.8.0", 1) + ", containers: [{lifecycle: {" + exitHook + "}}]}", "app", "needs locksidecar 0.9.0"},
+		{"spec: {" + ownSidecar + ", containers: [{lifecycle: {" + exitHook + "}}]}", "app", "has its own sidecar"},
+		{"spec: {" + strings.Replace(ownSidecar, "TAG'", "0.8.0', env: [{name: LOCKSIDECAR_RELEASE_ON_EXIT, value: 'true'}]", 1) + ", containers: [{lifecycle: {" + exitHook + "}}]}", "app", "needs locksidecar 0.9.0"},
 	} {
 		t.Run(tt.text+" "+tt.container, func(t *testing.T) {
 			app := pod(t, tt.text, releaseOnExit, tt.container)
@@ -134,6 +138,9 @@ func TestReleaseOnExitIsDeniedWhereItCannotWork(t *testing.T) {
 			c.apply(t, workloads(app)[0]).checkWarning(t, tt.want)
 		})
 	}
+
+	overridden := installed(t, minimal().with("extraEnv.LOCKSIDECAR_RELEASE_ON_EXIT", "false"))
+	overridden.mustBeDenied(t, pod(t, "", releaseOnExit, "app"), "extraEnv")
 }
 
 // The hook of an older version exits with 64, and Kubernetes then kills the application.
@@ -184,7 +191,10 @@ func TestReleaseOnExitWarnsOfOtherContainersWithUnboundLocks(t *testing.T) {
 		"/opt/locksidecar/locksidecar exec migration -- migrate":  false,
 		"curl -N -d bind=connection localhost:5625/locks/leader":  false,
 		"curl -d renew=false localhost:5625/locks/leader":         false,
-		"rm /var/locks/app": false,
+		"curl -fsSd wait=1m localhost:5625/locks/migration":       true,
+		"wget --post-data= localhost:5625/locks/migration":        true,
+		"curl -f localhost:5625/locks/report":                     false,
+		"rm /var/locks/app":                                       false,
 	} {
 		t.Run(command, func(t *testing.T) {
 			want := ""
