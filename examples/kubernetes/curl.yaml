@@ -1,4 +1,5 @@
 # Three replicas take turns, with curl alone. If the holder crashes, the next one takes over.
+# On Redis, install the chart with redis.restartGuard=30s, or a restart of Redis can give two holders.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -34,7 +35,7 @@ spec:
                 until run curl -fsS -X POST "$lock?wait=forever"; do run sleep 1; done
 
                 for step in $(seq 60); do
-                  # The lock can be lost, for example when Redis restarts. Keep each step under 2 s.
+                  # Only a request tells the script that it has lost the lock, so keep each step under 2 s.
                   curl -fsS -o /dev/null "$lock" || exit 1
                   echo "working on step $step"
                   run sleep 1 || exit 1 # replace with your work
