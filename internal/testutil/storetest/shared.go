@@ -139,9 +139,13 @@ var sharedCases = []testCase{
 		for _, c := range adopted {
 			t.renew(c, 2*longTTL, nil)
 		}
-		t.wantHolders(append(adopted, t.hold(2, store.Shared))...)
+		other := t.hold(2, store.Shared)
+		t.wantHolders(append(adopted, other)...)
 
+		// On Redlock, the release can still be in flight to one server, and another can receive
+		// its vote late. Those two would confirm a renewal, so wait until the grant is gone.
 		t.release(t.claim(2, store.ClaimSpec{Token: adopted[1].Token()}), 0, nil) // without its limit
+		t.wantHolders(adopted[0], adopted[2], other)
 		t.wantLost(adopted[1])
 		t.wantHeld(adopted[0])
 		t.wantHeld(adopted[2])
