@@ -211,6 +211,7 @@ func TestRestartedSidecarWarnsUntilTheNextHook(t *testing.T) {
 	first := startOnRedis(t, r, settings...)
 	c := first.startContainer(t).runHook()
 	first.want(201, "", "POST report?ttl=15s")
+	first.want(200, "", "GET report") // the journal records a delivery only after the POST's response
 	first.Kill()
 
 	second := startOnRedis(t, r, settings...)
