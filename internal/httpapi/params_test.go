@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/locksidecar/locksidecar/internal/locker"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestAcquireParameterSources(t *testing.T) {
@@ -94,7 +96,7 @@ func TestInvalidParameters(t *testing.T) {
 		{"GET /locks/k?fencing_token=0", "", "invalid_fencing_token", "integer"},
 		{"GET /locks/k?fencing_token=01", "", "invalid_fencing_token", "integer"},
 		{"GET /locks/k?fencing_token=9007199254740992", "", "invalid_fencing_token", "integer"},
-		{`DELETE /locks/k {"fencing_token":1e3}`, typeJSON, "invalid_fencing_token", "integer"},
+		{`DELETE /locks/k {"fencing_token":1e3}`, typeJSON, "invalid_fencing_token", "Lock-Fencing-Token"},
 		{"GET /?limit=10001", "", "invalid_parameter", "10000"},
 		{"GET /?search=%00", "", "invalid_parameter", "control"},
 
@@ -113,7 +115,13 @@ func TestInvalidParameters(t *testing.T) {
 		{`POST /locks/k {"ttl":"30s"}`, typeForm, "invalid_body", "Content-Type: application/json"},
 		{`POST /locks/k {"ttl":"30s"`, typeJSON, "invalid_body", "malformed"},
 		{`POST /locks/k {"ttl":"30s"} {}`, typeJSON, "invalid_body", "JSON"},
-		{"POST /locks/k []", typeJSON, "invalid_body", "object"},
+		{"POST /locks/k [1]", typeJSON, "invalid_body", "object"},
+		{"POST /locks/k [{}]", typeJSON, "invalid_body", "object"},
+		{`POST /locks/k "ttl=30s"`, typeJSON, "invalid_body", "object"},
+		{"POST /locks/k false", typeJSON, "invalid_body", "object"},
+		{"POST /locks/k 0", typeJSON, "invalid_body", "object"},
+		{"POST /locks/k [] []", typeJSON, "invalid_body", "malformed"},
+		{"POST /locks/k [}", typeJSON, "invalid_body", "malformed"},
 		{"POST /locks/k {\"note\":\"\xff\"}", typeJSON, "invalid_body", "UTF-8"},
 		{"POST /locks/k ttl=30s", "text/plain", "unsupported_media_type", "application/json"},
 		{"POST /locks/k ttl=30s", ";", "unsupported_media_type", "malformed"},
@@ -125,6 +133,53 @@ func TestInvalidParameters(t *testing.T) {
 			t.Errorf("%.60s = %d %+v, want %s with %q in the detail", test.request, got.Code, p, test.code, test.detail)
 		}
 	}
+}
+
+func TestJSONWithoutDataIsLikeNoBody(t *testing.T) {
+	bodies := []string{"[]", "{}", "null", `""`, "[ ]\r\n", "\ufeff{\n}", "\n"}
+	contentTypes := []string{typeJSON, typeJSON + "; charset=utf-8", typeForm, "text/plain;charset=UTF-8", ""}
+
+	for _, route := range routes {
+		request := route.method + " " + strings.Replace(route.pattern, "*", "k", 1)
+		want := newInput(newRequest(request), nil, route.params)
+		for _, body := range bodies {
+			for _, contentType := range contentTypes {
+				got := newInput(newRequest(request, "Content-Type", contentType), []byte(body), route.params)
+				if got.err != nil || !reflect.DeepEqual(got, want) {
+					t.Errorf("%s with %q as %q = %+v, want %+v", request, body, contentType, got, want)
+				}
+			}
+		}
+	}
+
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		expect(t, local, "POST /locks/k?ttl=5s []", 201, `"ttl_ms":5000`, "Content-Type", typeJSON)
+		expect(t, local, "PATCH /locks/k?ttl=9s null", 200, `"ttl_ms":9000`, "Content-Type", typeJSON)
+		expect(t, local, `DELETE /locks/k ""`, 204, "", "Content-Type", typeJSON)
+	})
+}
+
+// The right digits are refused too, because the sidecar cannot tell them from rounded ones.
+func TestFencingTokenAsFloatIsExplained(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		token := expect(t, local, "POST /locks/k", 201, "").Header().Get("Lock-Fencing-Token")
+		mantissa, exponent := token[:1]+"."+token[1:], fmt.Sprint(len(token)-1)
+
+		for _, float := range []string{
+			mantissa + "E" + exponent,    // Gson
+			mantissa + "e%2B" + exponent, // Go
+			mantissa + "e+" + exponent,   // the same in a URL, where + stands for a space
+			token + ".0",
+			token + ",000000", // Java's String.format in a German locale
+		} {
+			for _, route := range []string{"GET /locks", "PATCH /locks", "DELETE /locks", "POST /last-success"} {
+				got := expect(t, local, route+"/k?id=1&fencing_token="+float, 400, "floating-point")
+				verify.Contains(t, "the response", got.Body.String(), "Lock-Fencing-Token")
+			}
+		}
+		expect(t, local, "DELETE /locks/k", 400, "floating-point", "If-Match", mantissa+"E"+exponent)
+		expect(t, local, "DELETE /locks/k", 204, "", "Lock-Fencing-Token", token)
+	})
 }
 
 func FuzzAcquireRequest(f *testing.F) {

@@ -95,13 +95,17 @@ type input struct {
 	err     error
 }
 
+// emptyJSON matches the bodies that clients send for "no data", such as Laravel's [] and
+// JavaScript's null. They are accepted with any Content-Type, like a request without a body.
+var emptyJSON = regexp.MustCompile(`^\x{feff}?\s*(\{\s*\}|\[\s*\]|null|"")?\s*$`)
+
 // newInput parses a request. It rejects repeated parameters and those not in allowed.
 func newInput(r *http.Request, body []byte, allowed []string) *input {
 	in := &input{allowed: allowed, params: make(map[string]json.Token)}
 	in.key, in.err = requestKey(r)
 
 	in.parseForm(r.URL.RawQuery)
-	if len(body) > 0 {
+	if len(body) > 0 && !emptyJSON.Match(body) {
 		in.parseBody(strings.Join(r.Header.Values("Content-Type"), ","), body)
 	}
 	in.parseConditions(r)
