@@ -61,6 +61,12 @@ func TestExampleManifests(t *testing.T) {
 			case "curl.yaml": // for Redis, whose restart guard does not allow a longer TTL
 				checkExitSetUp(t, result.pod.Spec, completeExitSetUp())
 
+			case "curl-without-chart.yaml":
+				mustMatchLibrarySidecar(t, app.Spec.InitContainers[0])
+				mustDefineNamespaceFirst(t, app.Spec.InitContainers[0])
+				checkExitSetUp(t, app.Spec, completeExitSetUp())
+				mustRunScriptOf(t, "curl.yaml", app.Spec.Containers[0])
+
 			case "cronjob-without-chart.yaml":
 				mustHaveLeaseTTL(t, app.Spec.Containers[0])
 				mustDefineNamespaceFirst(t, app.Spec.Containers[0])
@@ -73,6 +79,19 @@ func TestExampleManifests(t *testing.T) {
 				mustHaveLeaseTTL(t, result.pod.Spec.InitContainers[0])
 			}
 		})
+	}
+}
+
+// mustRunScriptOf checks that the tests of another example also cover a container's script.
+func mustRunScriptOf(t *testing.T, example string, c corev1.Container) {
+	t.Helper()
+	data, err := os.ReadFile("../../examples/kubernetes/" + example)
+	if err != nil {
+		t.Fatal(err)
+	}
+	original := templateOf(decode(t, string(data))[0]).Spec.Containers[0]
+	if diff := cmp.Diff(original.Command, c.Command); diff != "" {
+		t.Errorf("(-%s +manifest):\n%s", example, diff)
 	}
 }
 
