@@ -18,7 +18,7 @@ func TestKubernetesVersions(t *testing.T) {
 		wantErr string
 	}{
 		{"v1.30.0", minimal().with("injector.enabled", false), ""},
-		{"v1.33.4", minimal(), "injector.enabled: Kubernetes v1.33.4 has no MutatingAdmissionPolicy"},
+		{"v1.33.4", minimal(), "Kubernetes v1.33.4 has no MutatingAdmissionPolicy"},
 		{"v1.34.0", minimal().with("injector.apiVersion", "v1beta1"), ""},
 		{"v1.35.1-gke.100", minimal(), "set injector.apiVersion=v1beta1"},
 		{"v1.36.0", minimal(), ""},

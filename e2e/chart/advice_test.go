@@ -1,0 +1,119 @@
+package charttest
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+const testPassword = "hunter2"
+
+// The schema's own errors would name no remedy, and one would repeat the password.
+func TestCommonMistakesAreExplained(t *testing.T) {
+	const withPassword = "redis://:" + testPassword + "@redis:6379"
+	for name, tt := range map[string]struct {
+		v    values
+		want string
+	}{
+		"a password":                 {minimal().with("redis.password", testPassword), "redis.existingSecret"},
+		"a numeric password":         {minimal().with("redis.password", 1234), "redis.existingSecret"},
+		"a password and no address":  {values{}.with("redis.password", testPassword), "redis.existingSecret"},
+		"a username":                 {minimal().with("redis.username", "app"), "redis.usernameKey"},
+		"a Sentinel's password":      {minimal().with("redis.sentinel.password", testPassword), "redis.sentinel.passwordKey"},
+		"a password in an address":   {minimal().with("redis.addresses", []any{withPassword}), "redis.existingSecret"},
+		"the same without braces":    {minimal().with("redis.addresses", withPassword), "redis.existingSecret"},
+		"etcd's password":            {values{}.with("store.type", "etcd").with("store.etcd.password", testPassword), "store.etcd.existingSecret"},
+		"PostgreSQL's password":      {postgres().with("store.postgres.password", testPassword), "store.postgres.existingSecret"},
+		"PostgreSQL's URL":           {postgres().with("store.postgres.url", "postgres://a:"+testPassword+"@c/d"), "store.postgres.urlKey"},
+		"an address without braces":  {minimal().with("redis.addresses", "redis:6379"), "--set 'redis.addresses={HOST:PORT}'"},
+		"the same for ZooKeeper":     {values{}.with("store.type", "zookeeper").with("store.zookeeper.addresses", "zk:2181"), "--set 'store.zookeeper.addresses={HOST:PORT}'"},
+		"a named store's password":   {minimal().with("stores.a.password", testPassword), "stores.a.existingSecret"},
+		"a named store's address":    {minimal().with("stores.a.addresses", "a:6379"), "--set 'stores.a.addresses={HOST:PORT}'"},
+		"a named etcd's address":     {minimal().with("stores.a.type", "etcd").with("stores.a.etcd.addresses", "a:2379"), "--set 'stores.a.etcd.addresses={HOST:PORT}'"},
+		"an empty address as string": {minimal().with("redis.addresses", ""), "--set 'redis.addresses={HOST:PORT}'"},
+	} {
+		charts := map[string]values{chartDir: tt.v}
+		if tt.v["stores"] == nil {
+			charts["testdata/app"] = values{"locksidecar": map[string]any(tt.v)}
+		}
+		for dir, v := range charts {
+			_, err := helm(dir, v, kube)
+			if err == nil || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), testPassword) {
+				t.Errorf("%s in %s: error = %v, want one with %q and without the password", name, dir, err, tt.want)
+			}
+		}
+	}
+}
+
+func TestMissingAddressAdvisesRestartGuard(t *testing.T) {
+	for name, tt := range map[string]struct {
+		v    values
+		want bool
+	}{
+		"one server":  {values{}, true},
+		"Sentinel":    {values{}.with("redis.mode", "sentinel"), true},
+		"already set": {values{}.with("redis.restartGuard", "1m"), false},
+		"Cluster":     {values{}.with("redis.mode", "cluster"), false},
+		"Redlock":     {values{}.with("redis.mode", "redlock"), false},
+		"etcd":        {values{}.with("redis.mode", "etcd"), false},
+	} {
+		_, err := helm(chartDir, tt.v, kube)
+		if err == nil || !strings.Contains(err.Error(), "addresses is required") || strings.Contains(err.Error(), "redis.restartGuard=30s") != tt.want {
+			t.Errorf("%s: error = %v, want a missing address, with the advice: %t", name, err, tt.want)
+		}
+	}
+}
+
+func TestNotesOnRestartGuard(t *testing.T) {
+	const advice = "--set redis.restartGuard=30s"
+	ci := ciValues(t)
+	for name, tt := range map[string]struct {
+		v    values
+		want string // empty if the notes must not mention the restart guard
+	}{
+		"one server":      {minimal(), advice},
+		"Sentinel":        {minimal().with("redis.mode", "sentinel").with("redis.sentinel.master", "main"), advice},
+		"turned off":      {minimal().with("redis.restartGuard", "0s"), advice},
+		"a named store":   {leases().with("stores.a.addresses", []any{"a:6379"}), "--set stores.a.restartGuard=30s"},
+		"set":             {minimal().with("redis.restartGuard", "45s"), "restart guard of 45s"},
+		"set in extraEnv": {minimal().with("extraEnv.LOCKSIDECAR_REDIS_RESTART_GUARD", "1m"), "restart guard of 1m"},
+		"Redlock":         {ci["redlock"].with("redis.restartGuard", ""), "restart guard of 60s"},
+		"Cluster":         {ci["cluster"], ""},
+		"etcd":            {ci["etcd"], ""},
+		"ZooKeeper":       {ci["zookeeper"], ""},
+		"Leases":          {leases(), ""},
+		"PostgreSQL":      {postgres(), ""},
+		"no injector":     {minimal().with("injector.enabled", false), ""},
+	} {
+		notes := helmTemplate(t, loadChart(t, chartDir), tt.v)[notesFile]
+		advises := strings.HasPrefix(tt.want, "--set")
+		if !strings.Contains(notes, tt.want) || strings.Contains(notes, "restartGuard=") != advises || strings.Contains(notes, "restart guard") != (tt.want != "") {
+			t.Errorf("%s: got notes\n%s\nwant %q as their only mention of the restart guard", name, notes, tt.want)
+		}
+	}
+}
+
+func TestNotesShowLockThatLastsAsLongAsWork(t *testing.T) {
+	notes := helmTemplate(t, loadChart(t, chartDir), minimal().with("api.port", 7000))[notesFile]
+	for _, want := range []string{"-X POST", "-X DELETE localhost:7000/locks/", "locksidecar.io/release-on-exit"} {
+		verify.Contains(t, "the notes", notes, want)
+	}
+	if strings.Contains(notes, "max_hold") {
+		t.Errorf("got notes\n%s\nwant no max_hold, which ends the lock of healthy work", notes)
+	}
+}
+
+// TestReferencesInSources checks that the manifest and the page exist.
+func TestClusterWithoutInjectionIsLedToManifest(t *testing.T) {
+	const manifest = "examples/kubernetes/curl-without-chart.yaml"
+	for _, version := range []string{"v1.30.0", "v1.33.4-eks-1", "v1.34.0", "v1.35.1-gke.100"} {
+		_, err := helm(chartDir, minimal(), version)
+		if err == nil || !strings.Contains(err.Error(), manifest) || strings.Contains(err.Error(), "injector.enabled=false") {
+			t.Errorf("%s: error = %v, want it to name %s, and not injector.enabled=false, which adds no sidecar", version, err, manifest)
+		}
+	}
+
+	notes := helmTemplate(t, loadChart(t, chartDir), minimal().with("injector.enabled", false))[notesFile]
+	verify.Contains(t, "the notes without the injector", notes, "adds no sidecar")
+}
