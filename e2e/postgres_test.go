@@ -23,10 +23,7 @@ import (
 	"github.com/locksidecar/locksidecar/release/oci"
 )
 
-const (
-	kubernetesGuide  = "../docs/deploy/kubernetes.md"
-	postgresPassword = "e2e-password"
-)
+const postgresPassword = "e2e-password"
 
 // TestPostgresAsDocumented runs the guide's commands against a server that requires TLS and
 // a password. Only the host in the guide's URL is replaced.

@@ -8,15 +8,19 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// shellBlock captures the commands in a page's code block.
-var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
-
 // commandsOf returns the shell commands in one section of a page.
-func commandsOf(t *testing.T, page, heading string) (script string) {
+func commandsOf(t *testing.T, page, heading string) string {
+	t.Helper()
+	return blocksOf(t, page, heading, "sh")
+}
+
+// blocksOf joins the code blocks of one language in one section of a page.
+func blocksOf(t *testing.T, page, heading, language string) (code string) {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -25,13 +29,13 @@ func commandsOf(t *testing.T, page, heading string) (script string) {
 
 	_, section, _ := strings.Cut(string(text), "\n"+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
-	for _, block := range shellBlock.FindAllStringSubmatch(section, -1) {
-		script += block[1]
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		code += block[1]
 	}
-	if script == "" {
-		t.Fatalf("%s has no commands under %q", page, heading)
+	if code == "" {
+		t.Fatalf("%s has no %s block under %q", page, language, heading)
 	}
-	return script
+	return code
 }
 
 // terminal runs scripts as a reader of the manual would, with the cluster's current context.
@@ -60,6 +64,20 @@ func (term terminal) run(script string) string {
 	return string(out)
 }
 
+// follow runs the commands of a transcript. Each must print what the page shows after it,
+// where an ellipsis stands for part of a line. The exit code is ignored, because the page
+// also shows failures, and a command that kills its own container may not finish.
+func (term terminal) follow(transcript string) {
+	term.Helper()
+	for step := range strings.SplitSeq(strings.TrimPrefix(transcript, "$ "), "\n$ ") {
+		command, shown, _ := strings.Cut(step, "\n")
+		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(shown)), "…", ".*")
+		if out := term.run("set +ex\n" + command + "\ntrue"); !regexp.MustCompile(pattern).MatchString(out) {
+			term.Fatalf("%s printed\n%s\nthe page shows\n%s", command, out, shown)
+		}
+	}
+}
+
 // uninstallChart removes the release that the manual installs.
 const uninstallChart = `
 	helm uninstall locksidecar --namespace locksidecar --ignore-not-found --wait
@@ -73,18 +91,37 @@ func TestReadmeCommands(t *testing.T) {
 	s.loadExampleImages()
 	term := newTerminal(s, "..")
 	defer term.run(`
-		kubectl delete --ignore-not-found --now pod/demo job/first-run
-		kubectl delete --ignore-not-found -f examples/kubernetes/without-chart.yaml -f examples/kubernetes/cronjob-without-chart.yaml
-		kubectl delete leases --all` + uninstallChart)
+		kubectl delete --ignore-not-found pod/a pod/b
+		kubectl delete --ignore-not-found -f examples/kubernetes/redis.yaml` + uninstallChart)
 
 	term.run(commandsOf(t, "../README.md", "## On Kubernetes"))
-
-	term.run("kubectl wait --for=condition=Complete --timeout=1m job/first-run")
-	leases := term.run("kubectl get leases --namespace default")
-	for _, holder := range []string{"locksidecar/default/my-app-", "locksidecar/default/demo"} {
-		verify.Contains(t, "the namespace's Leases", leases, holder)
-	}
+	term.follow(blocksOf(t, "../README.md", "## On Kubernetes", "console"))
+	verify.Contains(t, "the keys in Redis", term.run("kubectl exec deploy/redis -- redis-cli --scan"), "lock:report")
 	term.run("helm test locksidecar --namespace locksidecar") // it can be repeated
+
+	// The lock returns to the restarted container after a SIGKILL too.
+	s = s.inNamespace("default")
+	s.eventually(time.Minute, "the container of a runs again", func() (bool, string) {
+		status := containerStatus(s.pod("a"), "a")
+		return status.RestartCount == 1 && status.State.Running != nil, asJSON(status)
+	})
+	s.signal("b", "b", "KILL")
+	const acquire = "kubectl exec a -- curl -fsS -d wait=10s localhost:5625/locks/report"
+	term.run(acquire)
+
+	// A request fails while Redis is down. After its restart, the restart guard protects the holder.
+	term.run(`
+		kubectl scale deployment/redis --replicas=0
+		kubectl wait --for=delete --timeout=1m pod --selector app=redis`)
+	verify.Contains(t, "the request without Redis", term.run("! "+acquire+"2"), "error: 503")
+	term.run("kubectl scale deployment/redis --replicas=1; kubectl rollout status deployment/redis")
+	s.eventually(time.Minute, "the restart guard refuses a request", func() (bool, string) {
+		out := term.run("kubectl exec a -- curl -sS -X POST localhost:5625/locks/other")
+		if strings.Contains(out, `"state":"held"`) {
+			t.Fatalf("the restarted Redis granted a lock at once:\n%s", out)
+		}
+		return strings.Contains(out, "store_recovering"), out
+	})
 }
 
 // toolsMutex keeps parallel scenarios from writing the same files at once.

@@ -79,6 +79,13 @@ func (c *kindCluster) newScenario(t *testing.T, name string) *scenario {
 	return s
 }
 
+// inNamespace returns the scenario with another namespace, for pods that the manual creates there.
+func (s *scenario) inNamespace(name string) *scenario {
+	other := *s
+	other.namespace = name
+	return &other
+}
+
 // prefix returns the scenario's key prefix.
 func (s *scenario) prefix() string { return s.namespace + ":" }
 

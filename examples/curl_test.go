@@ -2,133 +2,79 @@ package examples
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-var (
-	curlOnLock  = regexp.MustCompile(`(?s)curl.*/locks/|/locks/.*curl`)
-	lockPath    = regexp.MustCompile(`/locks/[\w/-]+`)
-	messageID   = regexp.MustCompile(`message='([\w-]+)'`)
-	snippetWork = regexp.MustCompile(`echo "working[^"]*"`)
-	lifetime    = regexp.MustCompile(`\b(max_hold|ttl)=\w+`)
-)
+var httpOnLock = regexp.MustCompile(`(?s)(curl|wget).*/locks/|/locks/.*(curl|wget)`)
 
-// Readers paste these blocks, so each must be safe with two copies and after a crash.
+// Readers paste these scripts, so each must be safe with two copies, after a crash and without its store.
 func TestCurlSnippets(t *testing.T) {
 	for _, page := range pages() {
 		for i, block := range readBlocks(t, page) {
 			code := block.code
-			if !curlOnLock.MatchString(code) {
-				continue
-			}
-			if strings.Contains(code, "kubectl exec") { // e2e runs it
-				if !strings.Contains(code, "max_hold=") || strings.Contains(code, "DELETE") {
-					t.Errorf("%s: want a request in a pod to leave its lock to max_hold:\n%s", page, code)
-				}
-				continue
+			if block.language == "console" || !httpOnLock.MatchString(code) {
+				continue // a transcript has no work; see TestBareCalls
 			}
 
-			for name, test := range map[string]func(snippet){
-				"copies take turns":                  snippet.takesTurns,
-				"late copy leaves the next one held": snippet.releasesOnlyOwnLock,
-				"crash frees the lock":               snippet.freesLockAfterCrash,
-			} {
+			tests := map[string]func(snippet){
+				"copies take turns":       snippet.takesTurns,
+				"fails without its store": snippet.failsWithoutStore,
+			}
+			if lifetime.MatchString(code) {
+				tests["late copy leaves the next one held"] = snippet.releasesOnlyOwnLock
+				tests["crash frees the lock"] = snippet.freesLockAfterCrash
+			} else {
+				tests["long work keeps the lock"] = snippet.keepsLockDuringLongWork
+				tests["loss is a failure"] = snippet.failsAfterLoss
+				tests["failed work is a failure"] = snippet.releasesAfterFailedWork
+				tests["crash with release-on-exit frees the lock"] = snippet.freesLockWithContainer
+			}
+
+			for name, test := range tests {
 				t.Run(fmt.Sprintf("%s/%d/%s", filepath.Base(page), i+1, name), func(t *testing.T) {
 					t.Parallel()
-					if !snippetWork.MatchString(code) {
-						t.Fatalf("want a script that matches %s:\n%s", snippetWork, code)
-					}
-					test(snippet{t, sidecartest.Start(t), code})
+					test(newSnippet(t, code))
 				})
 			}
 		}
 	}
 }
 
-// snippet is a shell script from the documentation that locks with curl.
-type snippet struct {
-	t       *testing.T
-	sidecar *sidecartest.Process
-	code    string
-}
+// A proxy that refuses every request stands in for one that cannot reach the pod's localhost.
+func TestAdviceForHTTPProxy(t *testing.T) {
+	t.Parallel()
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer proxy.Close()
+	sidecar := sidecartest.Start(t)
+	environment := "PATH=" + os.Getenv("PATH") + " http_proxy=" + proxy.URL + " no_proxy=.svc"
 
-// path returns the path of the snippet's lock, with its ID if it has one.
-func (s snippet) path() string {
-	path := lockPath.FindString(s.code)
-	if id := messageID.FindStringSubmatch(s.code); id != nil {
-		path += "?id=" + id[1]
-	}
-	return path
-}
+	for i, page := range []string{"docs/guides/http-clients.md", "docs/operate/troubleshooting.md"} {
+		advice := findAll(t, page, "`(\\S+)` to both `(\\w+)` and `(\\w+)`")[0]
+		variables := fmt.Sprintf("%[2]s=%[1]s %[3]s=%[1]s", advice[1], advice[2], advice[3])
+		busyBoxOption := findAll(t, page, "`(-Y \\w+)`")[0][1]
 
-// start runs a copy whose work lasts until finish is called. The lock's time limit
-// is replaced with limit.
-func (s snippet) start(limit string) (process *sidecartest.Process, finish func()) {
-	finished := filepath.Join(s.t.TempDir(), "finished")
-	work := fmt.Sprintf(`{ echo working; until [ -e '%s' ]; do sleep 0.05; done; }`, finished)
+		for j, client := range []struct{ command, option string }{
+			{"curl -fsS -X POST", ""},
+			{"wget -qO- --post-data=", ""},
+			{"busybox wget -qO- --post-data=", busyBoxOption},
+		} {
+			url := fmt.Sprintf("%s/locks/%d-%d", strings.Replace(sidecar.URL, "127.0.0.1", "localhost", 1), i, j)
+			run := func(words ...string) *sidecartest.Process {
+				return start(t, sidecar, strings.Fields("env -i "+environment+" "+strings.Join(words, " "))...)
+			}
 
-	code := snippetWork.ReplaceAllLiteralString(pointAt(s.sidecar, s.code), work)
-	code = lifetime.ReplaceAllString(code, "$1="+limit)
-	return start(s.t, s.sidecar, "sh", "-c", code), func() {
-		if err := os.WriteFile(finished, nil, 0o600); err != nil {
-			s.t.Fatal(err)
+			if run(client.command, url).WaitExit() == 0 {
+				t.Fatalf("%s succeeded without the advice, so it does not use the proxy", client.command)
+			}
+			run(variables, client.command, client.option, url).WantExit(0, `"held"`)
 		}
 	}
-}
-
-func (s snippet) takesTurns() {
-	first, finishFirst := s.start("10m")
-	first.Await("working")
-	second, finishSecond := s.start("10m")
-	awaitWaiting(s.t, s.sidecar)
-	if output := second.Stdout.String(); strings.Contains(output, "working") {
-		s.t.Errorf("output of the second copy while the first works = %q, want no work", output)
-	}
-
-	finishFirst()
-	finishSecond()
-	first.WantExit(0)
-	if messageID.MatchString(s.code) {
-		s.wantSkipped(second)
-		return
-	}
-	second.WantExit(0, "working")
-	s.sidecar.Must(201, "POST", s.path(), "")
-}
-
-// wantSkipped checks a copy that has waited for a successful run with the same ID.
-func (s snippet) wantSkipped(duplicate *sidecartest.Process) {
-	duplicate.WantExit(0)
-	if output := duplicate.Stdout.String(); strings.Contains(output, "working") {
-		s.t.Errorf("output of the duplicate = %q, want no work", output)
-	}
-	s.sidecar.Must(409, "POST", s.path(), "")
-}
-
-func (s snippet) releasesOnlyOwnLock() {
-	late, finishLate := s.start("3s")
-	late.Await("working")
-	next, _ := s.start("10m")
-	next.Await("working")
-
-	finishLate()
-	if code := late.WaitExit(); code == 0 {
-		s.t.Error("the copy that lost its lock exited 0, want a failure")
-	}
-	s.sidecar.Must(409, "POST", s.path(), "")
-}
-
-func (s snippet) freesLockAfterCrash() {
-	crashed, _ := s.start("3s")
-	crashed.Await("working")
-	crashed.SignalGroup(syscall.SIGKILL)
-
-	s.sidecar.Must(201, "POST", s.path(), "wait=30s")
 }

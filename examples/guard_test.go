@@ -3,7 +3,9 @@ package examples
 import (
 	"os"
 	"regexp"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 )
@@ -13,7 +15,7 @@ func TestExamplesSetTheSameRestartGuard(t *testing.T) {
 	guard := regexp.MustCompile(`(?:redis\.restartGuard=|RESTART_GUARD=|RESTART_GUARD, value: )(\w+)`)
 	for _, file := range []string{
 		"../docs/deploy/kubernetes.md", "../docs/deploy/kustomize.md", "../docs/deploy/hosts.md",
-		"../docs/guides/jobs.md",
+		"../README.md", "../docs/guides/jobs.md", "kubernetes/curl.yaml", "kubernetes/curl-without-chart.yaml",
 		"kubernetes/kustomize/kustomization.yaml",
 	} {
 		text, err := os.ReadFile(file)
@@ -28,6 +30,22 @@ func TestExamplesSetTheSameRestartGuard(t *testing.T) {
 		for _, match := range matches {
 			if got := string(match[1]); got != "30s" {
 				t.Errorf("%s sets a restart guard of %s, want 30s", file, got)
+			}
+		}
+	}
+}
+
+// The restart guard is also the longest TTL.
+func TestClientReadmesSetTTLThatRestartGuardAllows(t *testing.T) {
+	for page, example := range map[string]struct{ pattern, unit string }{
+		"clients/python/README.md": {`ttl=(\d+)`, "s"},
+		"clients/node/README.md":   {`ttlMs: ([\d_]+)`, "ms"},
+		"client/README.md":         {`client\.TTL\((\d+)\*time\.Second\)`, "s"},
+	} {
+		for _, match := range findAll(t, page, example.pattern) {
+			ttl, err := time.ParseDuration(strings.ReplaceAll(match[1], "_", "") + example.unit)
+			if err != nil || ttl > 30*time.Second {
+				t.Errorf("%s has %s, want a TTL of at most 30s", page, match[0])
 			}
 		}
 	}

@@ -87,12 +87,12 @@ func wantShown(t *testing.T, output, shown string) {
 var variable = regexp.MustCompile(`\b(47\d\d|\d{16}|\d{4}-\d\d-\d\dT[\d:]+Z|\d+\.\ds)\b`)
 
 // matchesShown compares output with what a page shows. Two variable values must be equal
-// in the output if they are equal on the page, and only then.
+// in the output if they are equal on the page, and only then. An ellipsis stands for part of a line.
 func matchesShown(output, shown string) bool {
 	shown = strings.TrimSpace(shown)
 	literals := variable.Split(shown, -1)
 	for i, literal := range literals {
-		literals[i] = regexp.QuoteMeta(literal)
+		literals[i] = strings.ReplaceAll(regexp.QuoteMeta(literal), "…", ".*")
 	}
 
 	pattern := regexp.MustCompile("^" + strings.Join(literals, `(\d\S*)`) + "$")

@@ -51,7 +51,7 @@ func TestManifestsWithoutChart(t *testing.T) {
 	}
 }
 
-// Helm and Argo CD hooks, and the README's commands, use one name for successive Jobs.
+// Helm and Argo CD hooks, and the guide's commands, use one name for successive Jobs.
 func TestJobThatIsCreatedAgainRuns(t *testing.T) {
 	t.Parallel()
 	w := apply(t, startOldest(t), "cronjob-without-chart.yaml")

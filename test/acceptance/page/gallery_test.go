@@ -5,9 +5,34 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// TestGallery takes the screenshots for docs/, at two widths and in both colour schemes.
+// TestHealthyGallery takes the README's screenshot.
+func TestHealthyGallery(t *testing.T) {
+	t.Parallel()
+	local, remote := startPair(t, redistest.Start(t, "appendonly yes"))
+	local.Must(201, "POST", "/locks/nightly-report", "note=November sales")
+	local.Must(201, "POST", "/locks/orders/4711", "owner=worker-1&note=capture payment")
+	local.Must(201, "POST", "/locks/search/reindex", "owner=indexer&ttl=20s")
+	remote.Must(201, "POST", "/locks/migrations", "note=0042_add_index")
+	enqueue(t, local, "migrations", "deploy", "wait=5m")
+	enqueue(t, local, "orders/4711", "worker-2", "wait=10m")
+	verify.Eventually(t, "a lock has been renewed", func() bool { return local.Metric(`locksidecar_renewals_total{result="ok"}`) > 0 })
+
+	b := newTab(t)
+	b.size(1280, 858, "light")
+	b.prefer("prefers-color-scheme", "light", "prefers-reduced-motion", "reduce")
+	b.open(local, "/")
+	b.awaitRowCount("held", 3)
+	b.awaitRowCount("waiting", 2)
+	b.awaitRow("waiting", "migrations", "0042_add_index")
+	b.until("the page has no warning", `!document.body.innerText.includes("Warning")`)
+	b.screenshot("status-page-wide")
+	b.wantNoErrors()
+}
+
+// TestGallery takes screenshots of a sidecar with failures, at two widths and in both colour schemes.
 func TestGallery(t *testing.T) {
 	t.Parallel()
 	p := startBusySidecar(t)
@@ -19,7 +44,7 @@ func TestGallery(t *testing.T) {
 		width, height int64
 		scheme        string
 	}{
-		{"status-page-wide", 1280, 1298, "light"},
+		{"status-page-wide-light", 1280, 1298, "light"},
 		{"status-page-wide-dark", 1280, 1298, "dark"},
 		{"status-page-phone", 390, 1250, "dark"},
 		{"status-page-phone-light", 390, 1250, "light"},
@@ -38,12 +63,19 @@ func TestGallery(t *testing.T) {
 	}
 }
 
+// startPair starts the sidecars of two pods.
+func startPair(t *testing.T, redis *redistest.Server) (local, remote *sidecartest.Process) {
+	t.Helper()
+	local = sidecartest.Start(t, "REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr(), "HOLDER=shop/orders-7d9f4-x2k8q")
+	remote = sidecartest.Start(t, "REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr(), "HOLDER=shop/orders-7d9f4-m5wzt")
+	return local, remote
+}
+
 // startBusySidecar starts a sidecar with held locks, waiters and a lost lock.
 func startBusySidecar(t *testing.T) *sidecartest.Process {
 	t.Helper()
 	redis := redistest.Start(t)
-	local := sidecartest.Start(t, "REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr(), "HOLDER=shop/orders-7d9f4-x2k8q")
-	remote := sidecartest.Start(t, "REDIS_MODE=single", "REDIS_ADDRS="+redis.Addr(), "HOLDER=shop/orders-7d9f4-m5wzt")
+	local, remote := startPair(t, redis)
 
 	local.Must(201, "POST", "/locks/cache/rebuild", "ttl=1s&owner=rebuild&note=every hour")
 	redis.Do("DEL", "lock:cache/rebuild")
