@@ -24,6 +24,7 @@ x-worker: &worker
   entrypoint: [sh, -ec]
   command:
     - |
+      # max_hold frees the lock after a crash, but also ends the lock of healthy work. Set it above your longest run.
       curl -fsS -o /dev/null -d wait=1m -d max_hold=1m localhost:5625/locks/report
       trap 'curl -fsS -X DELETE localhost:5625/locks/report' EXIT
       echo "acquired the lock"

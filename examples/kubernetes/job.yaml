@@ -1,5 +1,5 @@
 # Three pods of a Job take turns, using only curl. The native sidecar does not
-# keep the Job from completing.
+# keep the Job from completing. If the container crashes, the pod ends and its lock is released.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -22,7 +22,7 @@ spec:
           command: [sh, -ec]
           args:
             - |
-              curl -fsS -d wait=10m -d max_hold=5m "$LOCKSIDECAR_URL/locks/migrate"
+              curl -fsS -d wait=10m "$LOCKSIDECAR_URL/locks/migrate"
               # Release the lock even if the work fails.
               trap 'curl -fsS -X DELETE "$LOCKSIDECAR_URL/locks/migrate"' EXIT
               echo "migrating"

@@ -20,6 +20,7 @@ spec:
       initContainers:
         - name: migrate
           image: curlimages/curl:8.17.0 # replace with your image
+          # --max-hold stops a migration that hangs, and also a healthy one. Set it above your longest run.
           command: [/opt/locksidecar/locksidecar, exec, --max-hold, 10m, migrate/shop, --]
           args: [sh, -c, 'echo "migrating with fencing token $LOCK_FENCING_TOKEN"; sleep 2']
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

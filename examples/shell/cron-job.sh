@@ -1,7 +1,8 @@
 #!/bin/sh
 # Runs a daily job on only one of the hosts that start it. The other starts
 # wait for it. They exit 0 if it succeeds, and one takes over if it fails.
-# --cron must match the crontab and its time zone. --max-hold stops a job that hangs.
+# --cron must match the crontab and its time zone. --max-hold stops a job that
+# hangs, and also a healthy job that takes longer.
 #
 #   0 3 * * * cron-job.sh ./report.sh --of yesterday
 set -eu

@@ -1,0 +1,27 @@
+package docs
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Readers take max_hold for a limit that applies only after a crash, and then get two holders.
+func TestExamplesOfMaxHoldSayThatItEndsHealthyWork(t *testing.T) {
+	example := regexp.MustCompile(`(?i)max[_-]?hold(ms)?(\(|(=|: |,? )\d)\S*`)
+	examples := 0
+	for name, text := range readFiles(t, ".md", ".yaml", ".sh", ".txt") {
+		if name == "CHANGELOG.md" || regexp.MustCompile(`^(test|e2e)/|/ci/`).MatchString(name) {
+			continue
+		}
+		if shown := example.FindString(text); shown != "" {
+			examples++
+			if !strings.Contains(text, "healthy") {
+				t.Errorf("%s shows %q, but does not say that it also ends the lock of healthy work", name, shown)
+			}
+		}
+	}
+	if examples == 0 {
+		t.Error("found no example of max_hold")
+	}
+}
