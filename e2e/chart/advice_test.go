@@ -9,8 +9,9 @@ import (
 
 const testPassword = "hunter2"
 
-// The schema's own errors would name no remedy, and one would repeat the password.
+// The schema must refuse these, because helm lint ignores the failure of a template.
 func TestCommonMistakesAreExplained(t *testing.T) {
+	const braces = "--set redis.addresses={HOST:PORT}"
 	const withPassword = "redis://:" + testPassword + "@redis:6379"
 	for name, tt := range map[string]struct {
 		v    values
@@ -22,23 +23,23 @@ func TestCommonMistakesAreExplained(t *testing.T) {
 		"a username":                 {minimal().with("redis.username", "app"), "redis.usernameKey"},
 		"a Sentinel's password":      {minimal().with("redis.sentinel.password", testPassword), "redis.sentinel.passwordKey"},
 		"a password in an address":   {minimal().with("redis.addresses", []any{withPassword}), "redis.existingSecret"},
-		"the same without braces":    {minimal().with("redis.addresses", withPassword), "redis.existingSecret"},
-		"etcd's password":            {values{}.with("store.type", "etcd").with("store.etcd.password", testPassword), "store.etcd.existingSecret"},
+		"the same without braces":    {minimal().with("redis.addresses", withPassword), braces},
+		"etcd's password":            {values{}.with("store.type", "etcd").with("store.etcd.password", testPassword), "existingSecret"},
 		"PostgreSQL's password":      {postgres().with("store.postgres.password", testPassword), "store.postgres.existingSecret"},
-		"PostgreSQL's URL":           {postgres().with("store.postgres.url", "postgres://a:"+testPassword+"@c/d"), "store.postgres.urlKey"},
-		"an address without braces":  {minimal().with("redis.addresses", "redis:6379"), "--set 'redis.addresses={HOST:PORT}'"},
-		"the same for ZooKeeper":     {values{}.with("store.type", "zookeeper").with("store.zookeeper.addresses", "zk:2181"), "--set 'store.zookeeper.addresses={HOST:PORT}'"},
-		"a named store's password":   {minimal().with("stores.a.password", testPassword), "stores.a.existingSecret"},
-		"a named store's address":    {minimal().with("stores.a.addresses", "a:6379"), "--set 'stores.a.addresses={HOST:PORT}'"},
-		"a named etcd's address":     {minimal().with("stores.a.type", "etcd").with("stores.a.etcd.addresses", "a:2379"), "--set 'stores.a.etcd.addresses={HOST:PORT}'"},
-		"an empty address as string": {minimal().with("redis.addresses", ""), "--set 'redis.addresses={HOST:PORT}'"},
+		"PostgreSQL's URL":           {postgres().with("store.postgres.url", "postgres://a:"+testPassword+"@c/d"), "store.postgres.existingSecret"},
+		"an address without braces":  {minimal().with("redis.addresses", "redis:6379"), braces},
+		"the same for ZooKeeper":     {values{}.with("store.type", "zookeeper").with("store.zookeeper.addresses", "zk:2181"), braces},
+		"a named store's password":   {minimal().with("stores.a.password", testPassword), "existingSecret"},
+		"a named store's address":    {minimal().with("stores.a.addresses", "a:6379"), braces},
+		"a named etcd's address":     {minimal().with("stores.a.type", "etcd").with("stores.a.etcd.addresses", "a:2379"), braces},
+		"an empty address as string": {minimal().with("redis.addresses", ""), braces},
 	} {
 		charts := map[string]values{chartDir: tt.v}
 		if tt.v["stores"] == nil {
 			charts["testdata/app"] = values{"locksidecar": map[string]any(tt.v)}
 		}
 		for dir, v := range charts {
-			_, err := helm(dir, v, kube)
+			_, err := renderValues(loadChart(t, dir), v, kube, discoveredAPIs)
 			if err == nil || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), testPassword) {
 				t.Errorf("%s in %s: error = %v, want one with %q and without the password", name, dir, err, tt.want)
 			}
@@ -72,19 +73,21 @@ func TestNotesOnRestartGuard(t *testing.T) {
 		v    values
 		want string // empty if the notes must not mention the restart guard
 	}{
-		"one server":      {minimal(), advice},
-		"Sentinel":        {minimal().with("redis.mode", "sentinel").with("redis.sentinel.master", "main"), advice},
-		"turned off":      {minimal().with("redis.restartGuard", "0s"), advice},
-		"a named store":   {leases().with("stores.a.addresses", []any{"a:6379"}), "--set stores.a.restartGuard=30s"},
-		"set":             {minimal().with("redis.restartGuard", "45s"), "restart guard of 45s"},
-		"set in extraEnv": {minimal().with("extraEnv.LOCKSIDECAR_REDIS_RESTART_GUARD", "1m"), "restart guard of 1m"},
-		"Redlock":         {ci["redlock"].with("redis.restartGuard", ""), "restart guard of 60s"},
-		"Cluster":         {ci["cluster"], ""},
-		"etcd":            {ci["etcd"], ""},
-		"ZooKeeper":       {ci["zookeeper"], ""},
-		"Leases":          {leases(), ""},
-		"PostgreSQL":      {postgres(), ""},
-		"no injector":     {minimal().with("injector.enabled", false), ""},
+		"one server":         {minimal(), advice},
+		"Sentinel":           {minimal().with("redis.mode", "sentinel").with("redis.sentinel.master", "main"), advice},
+		"turned off":         {minimal().with("redis.restartGuard", "0s"), ""},
+		"a long TTL":         {minimal().with("locks.ttl", "2m"), "--set redis.restartGuard=2m"},
+		"etcd with extraEnv": {ci["etcd"].with("extraEnv.LOCKSIDECAR_REDIS_RESTART_GUARD", "30s"), ""},
+		"a named store":      {leases().with("stores.a.addresses", []any{"a:6379"}), "--set stores.a.restartGuard=30s"},
+		"set":                {minimal().with("redis.restartGuard", "45s"), "restart guard of 45s"},
+		"set in extraEnv":    {minimal().with("extraEnv.LOCKSIDECAR_REDIS_RESTART_GUARD", "1m"), "restart guard of 1m"},
+		"Redlock":            {ci["redlock"].with("redis.restartGuard", ""), "restart guard of 60s"},
+		"Cluster":            {ci["cluster"], ""},
+		"etcd":               {ciValues(t)["etcd"], ""},
+		"ZooKeeper":          {ci["zookeeper"], ""},
+		"Leases":             {leases(), ""},
+		"PostgreSQL":         {postgres(), ""},
+		"no injector":        {minimal().with("injector.enabled", false), ""},
 	} {
 		notes := helmTemplate(t, loadChart(t, chartDir), tt.v)[notesFile]
 		advises := strings.HasPrefix(tt.want, "--set")

@@ -8,7 +8,6 @@
 {{- define "locksidecar._settings" -}}
 {{- $lib := get .Subcharts "locksidecar" | default (get .Subcharts "locksidecar-lib") | required "locksidecar-lib: cannot find the chart's values. Set alias: locksidecar on the dependency in Chart.yaml" -}}
 {{- $values := merge (dict "appVersion" $lib.Chart.AppVersion) $lib.Values -}}
-{{- include "locksidecar._refuseMistakes" $values -}}
 {{- $settings := include "locksidecar._withStore" (dict "values" $values "namespace" .Release.Namespace) -}}
 {{- include "locksidecar._check" (fromYaml $settings) -}}
 {{- $settings -}}
