@@ -33,7 +33,7 @@ func TestExamples(t *testing.T) {
 	skipIfShort(t)
 	s := getCluster(t).newScenario(t, "examples")
 	s.loadExampleImages()
-	h := installForLeases(s, s, leasesPerNamespace)
+	h := installForLeases(s, s, leasesPerNamespace, guideTTL)
 	s.enforceRestricted()
 
 	t.Run("leader", func(t *testing.T) {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +11,11 @@ import (
 )
 
 // leasesPerNamespace is the chart value that keeps each namespace's Leases in that namespace.
-const leasesPerNamespace = "store.kubernetes.leaseNamespace=$(POD_NAMESPACE)"
+// The values with which the guide installs the chart for Leases.
+const (
+	leasesPerNamespace = "store.kubernetes.leaseNamespace=$(POD_NAMESPACE)"
+	guideTTL           = "locks.ttl=2m"
+)
 
 // installForLeases installs a release that keeps the scenario's locks in Leases, by default in
 // the namespace of release. It has the scenario's name, and is removed when the test ends.
@@ -26,7 +31,11 @@ func installChartForLeases(chart string, s, release *scenario, overrides ...stri
 	values := helm{scenario: s}.values(append(store, overrides...)...)
 	h.installUntilCleanup(s.namespace, chart, values)
 
-	s.awaitInjection("30s")
+	if slices.Contains(overrides, guideTTL) {
+		s.awaitInjection("2m")
+	} else {
+		s.awaitInjection("30s")
+	}
 	return h
 }
 

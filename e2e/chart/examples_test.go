@@ -14,9 +14,20 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Every example must be admitted without warnings. Those for Leases must have a TTL that suits them.
+// Every example must be admitted without warnings by the chart as the README installs it. On
+// Leases, it must get a TTL that suits them.
 func TestExampleManifests(t *testing.T) {
-	c := installed(t, minimal())
+	c := installed(t, minimal().with("redis.restartGuard", "30s"))
+	guide, err := os.ReadFile("../../docs/deploy/kubernetes.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ttl := regexp.MustCompile(`store.type=kubernetes,locks.ttl=(\w+)`).FindSubmatch(guide)
+	if ttl == nil {
+		t.Fatal("the guide installs the chart for Leases without a TTL")
+	}
+	onLeases := installed(t, leases().with("locks.ttl", string(ttl[1])))
+
 	paths, err := filepath.Glob("../../examples/kubernetes/*.yaml")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("manifests = %v, error = %v; want at least one manifest", paths, err)
@@ -58,7 +69,7 @@ func TestExampleManifests(t *testing.T) {
 				mustDefineNamespaceFirst(t, app.Spec.InitContainers[0])
 				mustLeaveUserToCluster(t, app.Spec)
 
-			case "curl.yaml": // for Redis, whose restart guard does not allow a longer TTL
+			case "curl.yaml":
 				checkExitSetUp(t, result.pod.Spec, completeExitSetUp())
 
 			case "curl-without-chart.yaml":
@@ -76,7 +87,7 @@ func TestExampleManifests(t *testing.T) {
 				if len(result.pod.Spec.InitContainers) == 0 {
 					t.Fatal("got no init containers, want the sidecar")
 				}
-				mustHaveLeaseTTL(t, result.pod.Spec.InitContainers[0])
+				mustHaveLeaseTTL(t, onLeases.mustAdmit(t, &app).Spec.InitContainers[0])
 			}
 		})
 	}

@@ -11,8 +11,6 @@ spec:
   template:
     metadata:
       labels: {app: migrate, locksidecar.io/inject: "true"}
-      annotations:
-        locksidecar.io/ttl: 2m # outlasts a pause of the control plane; remove it unless the store is Leases
     spec:
       restartPolicy: Never
       securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}

@@ -14,7 +14,6 @@ spec:
       labels: {app: shop, locksidecar.io/inject: "true"}
       annotations:
         locksidecar.io/bin: "true" # mounts the locksidecar binary
-        locksidecar.io/ttl: 2m # outlasts a pause of the control plane; remove it unless the store is Leases
     spec:
       securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
       initContainers:
