@@ -199,8 +199,10 @@ func (s snippet) failsAfterLoss() {
 }
 
 func (s snippet) releasesAfterFailedWork() {
-	start(s.t, s.sidecar, "sh", "-c", s.script("exit 3", "")).WantExit(3)
-	s.other.Must(201, "POST", s.path(), "")
+	for _, options := range []string{"-c", "-ec"} {
+		start(s.t, s.sidecar, "sh", options, s.script("exit 3", "")).WantExit(3)
+		s.sidecar.Must(404, "GET", s.path(), "")
+	}
 }
 
 func (s snippet) freesLockWithContainer() {

@@ -29,10 +29,12 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: LOCKSIDECAR_REDIS_ADDRS, value: "redis:6379"} # for TLS, write rediss://HOST:PORT
             - {name: LOCKSIDECAR_REDIS_PASSWORD_FILE, value: /etc/locksidecar/redis/password}
+            # Pods with the same prefix share locks, in all namespaces. To separate those, use "lock:$(POD_NAMESPACE):".
+            - {name: LOCKSIDECAR_KEY_PREFIX, value: "lock:"}
             # After Redis has lost its data, it grants no lock for this long. Remove it for Redis Cluster.
             - {name: LOCKSIDECAR_REDIS_RESTART_GUARD, value: 30s}
             - {name: LOCKSIDECAR_RELEASE_ON_EXIT, value: "true"} # with the hook below
-            - {name: LOCKSIDECAR_SHUTDOWN_MODE, value: guarded} # never releases the lock of a running command
+            - {name: LOCKSIDECAR_SHUTDOWN_MODE, value: guarded} # at SIGTERM, releases curl's locks, but not those of exec
           startupProbe:
             exec: {command: [/locksidecar, wait, --max=0s]}
             periodSeconds: 1
