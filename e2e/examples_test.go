@@ -13,9 +13,11 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/discovery/cached/memory"
 	"k8s.io/client-go/dynamic"
@@ -82,6 +84,27 @@ func TestExamples(t *testing.T) {
 		defer s.remove("job.yaml")
 		s.awaitJobNamed("migrate")
 		s.awaitLog("migrate", "migrating", 3)
+	})
+
+	// The example has neither max_hold nor release-on-exit, so only the end of the pod frees its lock.
+	t.Run("job that crashes", func(t *testing.T) {
+		s := s.forSubtest(t)
+		var job batchv1.Job
+		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(s.manifests("job.yaml")[0].Object, &job); err != nil {
+			t.Fatal(err)
+		}
+		job.Name = "crash"
+		job.Spec.Template.Labels["app"] = "crash"
+		job.Spec.Template.Spec.Containers[0].Args[0] += "exec sh -c 'exit 1'\n" // exec skips the trap that releases
+		if _, err := s.client.BatchV1().Jobs(s.namespace).Create(s.ctx(), &job, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+
+		start := time.Now()
+		s.awaitLog("crash", "migrating", 2)
+		if elapsed := time.Since(start); elapsed > time.Minute {
+			t.Errorf("the second pod worked after %s, want it long before the TTL of 2 minutes", elapsed)
+		}
 	})
 
 	t.Run("cronjob", func(t *testing.T) {

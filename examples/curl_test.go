@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,8 +21,8 @@ func TestCurlSnippets(t *testing.T) {
 	for _, page := range pages() {
 		for i, block := range readBlocks(t, page) {
 			code := block.code
-			if block.language == "console" || !httpOnLock.MatchString(code) {
-				continue // a transcript has no work; see TestBareCalls
+			if !httpOnLock.MatchString(code) || hasOwnTest(t, page, code) {
+				continue
 			}
 
 			tests := map[string]func(snippet){
@@ -46,6 +47,13 @@ func TestCurlSnippets(t *testing.T) {
 			}
 		}
 	}
+}
+
+// hasOwnTest reports whether a block is a transcript that TestBareCalls runs, or TestReadmeCommands in e2e.
+func hasOwnTest(t *testing.T, page, code string) bool {
+	t.Helper()
+	return slices.Contains(pagesWithBareCalls, page) && code == findBlock(t, page, "curl") ||
+		page == "README.md" && code == findBlock(t, page, "kubectl exec")
 }
 
 // A proxy that refuses every request stands in for one that cannot reach the pod's localhost.

@@ -25,8 +25,11 @@ func findBlock(t *testing.T, page, text string) string {
 	return ""
 }
 
+// pagesWithBareCalls begin with a POST, a GET and a DELETE that have no parameters.
+var pagesWithBareCalls = []string{"README.md", "docs/guides/http-clients.md"}
+
 func TestBareCalls(t *testing.T) {
-	for _, page := range []string{"README.md", "docs/guides/http-clients.md"} {
+	for _, page := range pagesWithBareCalls {
 		calls := regexp.MustCompile(`(?m)^\$ (.*)`).FindAllStringSubmatch(findBlock(t, page, "curl"), -1)
 		if len(calls) != 3 {
 			t.Fatalf("%s begins with the commands %q, want a POST, a GET and a DELETE", page, calls)
