@@ -53,8 +53,8 @@ func (s *Server) ClientURL(role, database string) string {
 
 // Shutdown stops the server as an administrator does, with a checkpoint.
 func (s *Server) Shutdown() {
-	s.signal(syscall.SIGINT)
-	s.reap()
+	s.Signal(syscall.SIGINT)
+	s.Wait()
 }
 
 // Upgrade moves the data to a new cluster with pg_upgrade, and starts that on the same port.
