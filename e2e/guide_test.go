@@ -25,11 +25,12 @@ func newRedisReader(t *testing.T, name string) terminal {
 	s.useDedicatedRedis("--save", "", "--requirepass", redisPassword)
 
 	dir := t.TempDir()
-	verify.Error(t, errors.Join(
+	verify.NoError(t, errors.Join(
 		os.CopyFS(filepath.Join(dir, "charts"), os.DirFS("../charts")),
 		os.CopyFS(filepath.Join(dir, "examples/kubernetes"), os.DirFS(examples)),
 		os.WriteFile(filepath.Join(dir, "password"), []byte(redisPassword+"\n"), 0o600),
-	), nil)
+	))
+
 	return newTerminal(s, dir)
 }
 

@@ -72,7 +72,7 @@ func TestManyContainerRestarts(t *testing.T) {
 	}
 
 	// Each container now crashes at most once more, and then acquires nothing.
-	verify.Error(t, os.WriteFile(filepath.Join(s.dir, "stop"), nil, 0o644), nil)
+	verify.NoError(t, os.WriteFile(filepath.Join(s.dir, "stop"), nil, 0o644))
 	for _, pod := range pods {
 		s.eventually(time.Minute, pod+" is idle and holds no lock", func() (bool, string) {
 			out, err := s.execute(s.ctx(), s.namespace, pod, "app", "sh", "-c", `grep -q 100000 /proc/1/cmdline && ! grep -q curl /proc/1/cmdline && curl -fsS localhost:5626/metrics`)

@@ -51,7 +51,7 @@ func (p pod) startContainer(t *testing.T, settings ...string) container {
 		while read n && [ "$n" != exit ]; do output=$(locksidecar release-on-exit 2>&1); echo "hook $n: $?" $output; done`)
 	cmd := sidecartest.Isolate(sidecartest.Command(t, program, append(settings, "URL="+p.URL), args...))
 	stdin, err := cmd.StdinPipe()
-	verify.Error(t, err, nil)
+	verify.NoError(t, err)
 
 	c := container{sidecartest.Launch(t, cmd), t, stdin}
 	c.Await("started")
@@ -153,7 +153,7 @@ func TestPausedSidecarKeepsTheLockOfTheRestartedContainer(t *testing.T) {
 	t.Parallel()
 	p, rival := startWatchingPods(t)
 	conn, err := net.Dial("tcp", strings.TrimPrefix(p.URL, "http://"))
-	verify.Error(t, err, nil)
+	verify.NoError(t, err)
 	defer conn.Close()
 	responses := bufio.NewReader(conn)
 
@@ -162,7 +162,7 @@ func TestPausedSidecarKeepsTheLockOfTheRestartedContainer(t *testing.T) {
 		send := func() { fmt.Fprintf(conn, "POST /locks/%s?owner=1 HTTP/1.1\r\nHost: localhost\r\n\r\n", key) }
 		receive := func() response {
 			raw, err := http.ReadResponse(responses, nil)
-			verify.Error(t, err, nil)
+			verify.NoError(t, err)
 			return sidecartest.ReadResponse(raw)
 		}
 
@@ -226,7 +226,7 @@ func TestRestartedSidecarWarnsUntilTheNextHook(t *testing.T) {
 func TestHookUsesTheAPIToken(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")
-	verify.Error(t, os.WriteFile(file, []byte("0123456789abcdef\r\n"), 0o600), nil)
+	verify.NoError(t, os.WriteFile(file, []byte("0123456789abcdef\r\n"), 0o600))
 	p := startPod(t, inMemory, releaseOnExit, "API_TOKEN_FILE="+file)
 
 	for _, settings := range [][]string{nil, {"API_TOKEN_FILE=" + file + "-missing"}} {
@@ -241,7 +241,7 @@ func TestHookUsesTheAPIToken(t *testing.T) {
 func TestHookReachesASidecarOnAUnixSocket(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "api") // the path of a socket must be short
-	verify.Error(t, err, nil)
+	verify.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 
 	url := "unix://" + filepath.Join(dir, "socket")
@@ -264,7 +264,7 @@ func TestHookAlwaysExitsWithZero(t *testing.T) {
 	watching, plain := startPod(t, inMemory, releaseOnExit), startPod(t, inMemory)
 	watching.want(201, "", "POST report")
 	pipe := filepath.Join(t.TempDir(), "pipe")
-	verify.Error(t, syscall.Mkfifo(pipe, 0o600), nil)
+	verify.NoError(t, syscall.Mkfifo(pipe, 0o600))
 
 	for want, args := range map[string][]string{
 		"LOCKSIDECAR_RELEASE_ON_EXIT=true": {"--url", plain.URL},
@@ -289,7 +289,7 @@ func TestSocketExistsOnlyWithTheSetting(t *testing.T) {
 	for setting, want := range map[string]bool{releaseOnExit: true, "LOG_LEVEL=info": false} {
 		url := startPod(t, inMemory, setting).URL
 		sockets, err := os.ReadFile("/proc/net/unix")
-		verify.Error(t, err, nil)
+		verify.NoError(t, err)
 		name := "@locksidecar/" + url[strings.LastIndex(url, ":")+1:] + "\n"
 		verify.Equal(t, "with "+setting+", the socket exists", strings.Contains(string(sockets), name), want)
 	}

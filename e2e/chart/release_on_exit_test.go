@@ -216,7 +216,7 @@ func TestReleaseOnExitWarnsOfOtherContainersWithUnboundLocks(t *testing.T) {
 func documentedLines(t *testing.T, heading string) (blocks []string) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/deploy/release-on-exit.md")
-	verify.Error(t, err, nil)
+	verify.NoError(t, err)
 
 	_, section, _ := strings.Cut(string(page), "\n### "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
@@ -233,15 +233,15 @@ func documentedLines(t *testing.T, heading string) (blocks []string) {
 func withLines[T any](t *testing.T, value T, lines string) (result T) {
 	t.Helper()
 	original, err := yaml.Marshal(value)
-	verify.Error(t, err, nil)
+	verify.NoError(t, err)
 	original, err = yaml.YAMLToJSON(original)
-	verify.Error(t, err, nil)
+	verify.NoError(t, err)
 	patch, err := yaml.YAMLToJSON([]byte(lines))
-	verify.Error(t, err, nil)
+	verify.NoError(t, err)
 
 	merged, err := strategicpatch.StrategicMergePatch(original, patch, value)
-	verify.Error(t, err, nil)
-	verify.Error(t, yaml.UnmarshalStrict(merged, &result), nil)
+	verify.NoError(t, err)
+	verify.NoError(t, yaml.UnmarshalStrict(merged, &result))
 	return result
 }
 
@@ -262,7 +262,7 @@ func TestDocumentedLinesEqualTheAnnotation(t *testing.T) {
 
 	t.Run("plain manifest", func(t *testing.T) {
 		text, err := os.ReadFile("../../examples/kubernetes/without-chart.yaml")
-		verify.Error(t, err, nil)
+		verify.NoError(t, err)
 		spec := ofType[*appsv1.Deployment](decode(t, string(text)))[0].Spec.Template.Spec
 		check(t, withLines(t, spec, documentedLines(t, "Plain manifest")[0]))
 	})
@@ -281,7 +281,7 @@ func TestDocumentedLinesEqualTheAnnotation(t *testing.T) {
 	t.Run("library chart", func(t *testing.T) {
 		lines := documentedLines(t, "Library chart")
 		var v values
-		verify.Error(t, yaml.Unmarshal([]byte(lines[0]), &v), nil)
+		verify.NoError(t, yaml.Unmarshal([]byte(lines[0]), &v))
 		spec := install(t, "testdata/app", v)[0].(*corev1.Pod).Spec
 		spec.Containers[0] = withLines(t, spec.Containers[0], lines[1])
 		check(t, spec)
