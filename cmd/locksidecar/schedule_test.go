@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -94,6 +95,24 @@ func TestStatusOfAScheduledJob(t *testing.T) {
 
 	redis.Kill()
 	sidecar.cli().want(0, "ls --schedules", "late  unknown")
+}
+
+func TestStatusOffersARetryDuringTheDelay(t *testing.T) {
+	t.Parallel()
+	c, sidecar := throughSidecar(t, redistest.Start(t).Addr())
+	sidecar.Call("POST", "/last-success/k?fencing_token=1&id=1970-01-01T00:00:00Z")
+	replica := func(command ...string) *sidecartest.Process {
+		return c.asSchedule().start(append([]string{"--attempts=3", "--retry-delay=1h", "k", "@every 438000h", "--"}, command...)...)
+	}
+	replica("false")
+	verify.Eventually(t, "the job is retrying", func() bool {
+		return strings.Contains(sidecar.Call("GET", "/schedules").Body, `"retrying"`)
+	})
+
+	const advice = "break k@2019-12-20T00:00:00Z --id=attempt-1"
+	sidecar.cli().want(exitNotAcquired, "status k", "locksidecar "+advice)
+	sidecar.cli().want(0, advice+" --yes")
+	replica("echo", "repaired").Await("repaired") // a replica that starts asks at once
 }
 
 func TestScheduleRejectsInvalidInput(t *testing.T) {
