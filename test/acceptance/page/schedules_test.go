@@ -43,6 +43,8 @@ func TestSchedules(t *testing.T) {
 	b.awaitText("summary", failing+" (failed)")
 	want(b, `document.querySelector("#schedules .key").textContent`, failing)
 
+	want(b, `document.title.startsWith("(!)")`, true)
+
 	// Neither a search nor a later snapshot reads the store.
 	b.click("#search")
 	b.typeKeys("CLEAN")
@@ -52,8 +54,27 @@ func TestSchedules(t *testing.T) {
 	b.awaitText("matches", "2 matches")
 	want(b, listings, 1)
 
+	// The banner is live, so it dates what it says about an old list.
+	b.do(evaluate(`const realNow = Date.now; window.skew = 300_000; Date.now = () => realNow() + window.skew`))
+	b.awaitText("summary", "5 min ago, 1 scheduled job needed attention: "+failing+" (failed).")
+	want(b, `document.title.startsWith("(!)")`, false)
+	b.do(evaluate(`window.skew = 0`))
+
 	redis.Kill()
 	b.click("#load-schedules")
 	b.awaitRow("schedules", "1-cleanup", "unknown")
+	b.wantNoErrors()
+}
+
+func TestBannerDatesAnOldListOfHealthyJobs(t *testing.T) {
+	t.Parallel()
+	p := sidecartest.Start(t, "REDIS_MODE=memory")
+	runLatestTick(t, p, "cleanup", "@yearly", "true", "idle")
+
+	b := newTab(t)
+	b.open(p, "/")
+	b.awaitRow("schedules", "cleanup", "idle")
+	b.do(evaluate(`const realNow = Date.now; Date.now = () => realNow() + 300_000`))
+	b.awaitText("summary", "The scheduled jobs were read 5 min ago.")
 	b.wantNoErrors()
 }
