@@ -22,7 +22,7 @@ class Timeout(NetworkError, TimeoutError):
 
 
 def raise_if_from_application(error: OSError) -> None:
-    if (error.errno is None and str(error) not in MESSAGES_WITHOUT_ERRNO) or _from_signal_handler(error):
+    if (error.errno is None and str(error) not in MESSAGES_WITHOUT_ERRNO) or from_signal_handler(error):
         raise error
 
 
@@ -38,7 +38,7 @@ def out_of_descriptors(error: BaseException | None) -> bool:
     return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
 
 
-def _from_signal_handler(error: OSError) -> bool:
+def from_signal_handler(error: BaseException) -> bool:
     """Recognizes a handler in the traceback by its argument: the frame that it has interrupted."""
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
     for caller, callee in zip(frames, frames[1:]):
