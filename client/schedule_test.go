@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 	"io"
+	"log"
 	"net/http"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -84,5 +86,64 @@ func TestIdleSchedulesShareConnections(t *testing.T) {
 	}
 	if count > maxIdleConnections {
 		t.Errorf("number of connections = %d, want at most %d", count, maxIdleConnections)
+	}
+}
+
+func TestScheduleLogsAnUnexpectedEnd(t *testing.T) {
+	sidecar := &scriptedSidecar{validFor: time.Hour, closed: make(chan struct{}, 2)}
+	c := startServer(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.FormValue("cron") == "nonsense":
+			refuse(http.StatusBadRequest, "invalid_parameter")(w, r)
+		case r.URL.Path == "/schedules/k":
+			_, _ = io.WriteString(w, `{"after":"2027-01-07T03:00:00Z","due":{"id":"2027-01-08T03:00:00Z","wait_ms":60000,"keep_ms":90000}}`)
+		case r.Method == http.MethodPost:
+			sidecar.grantAndHang(w, r)
+		default:
+			_, _ = io.WriteString(w, "{}")
+		}
+	})
+	exit := func(context.Context, *Lock, time.Time) error {
+		runtime.Goexit()
+		return nil
+	}
+	stopped, stop := context.WithCancel(testContext(t))
+	stop()
+
+	for _, test := range []struct {
+		name      string
+		call      func() error
+		wantCause string // empty if nothing must be logged
+		wantErr   error
+		wantPanic bool
+	}{
+		{name: "stop", call: func() error { return c.Schedule(stopped, "k", "@daily", nil) }},
+		{name: "invalid option", call: func() error { return c.Schedule(testContext(t), "k", "@daily", nil, Shared()) }, wantCause: "remove Limit and Shared", wantErr: ErrInvalid},
+		{name: "refusal", call: func() error { return c.Schedule(testContext(t), "k", "nonsense", nil) }, wantCause: "refused: the detail", wantErr: ErrInvalid},
+		{name: "panic", call: func() error { return c.Schedule(testContext(t), "k", "@daily", nil, nil) }, wantCause: "panic: runtime error", wantPanic: true},
+		{name: "Goexit", call: func() error { return c.Schedule(testContext(t), "k", "@daily", exit) }, wantCause: "runtime.Goexit"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var logged strings.Builder
+			defer log.SetOutput(log.Writer())
+			log.SetOutput(&logged) // slog's default handler writes there
+
+			var err error
+			panicked := make(chan bool)
+			go func() {
+				defer func() { panicked <- recover() != nil }()
+				err = test.call()
+			}()
+			wantEqual(t, "the call has panicked", receive(t, "the end of the schedule", panicked), test.wantPanic)
+			wantError(t, err, test.wantErr)
+
+			if test.wantCause == "" {
+				wantEqual(t, "the log", logged.String(), "")
+				return
+			}
+			wantEqual(t, "number of messages", strings.Count(logged.String(), "\n"), 1)
+			wantContains(t, "the log", logged.String(), "the schedule cannot run key=k")
+			wantContains(t, "the log", logged.String(), test.wantCause)
+		})
 	}
 }
