@@ -29,7 +29,7 @@ declare module 'node:timers' {
   export function setImmediate(callback: () => void): object;
 }
 declare module 'node:util' {
-  export function inspect(value: unknown): string;
+  export function inspect(value: unknown, options?: { depth: number }): string;
 }
 declare module 'node:util/types' {
   export function isGeneratorFunction(value: unknown): boolean;

@@ -5,7 +5,7 @@ import { getEventListeners } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import test from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 
 import locksidecar, { Client, InvalidRequestError, LockError, LockLostError, NoResponseError } from '../../../../clients/node/index.js';
 
@@ -207,6 +207,27 @@ test('schedule rejects wrong arguments at once', async () => {
     [['k', '@yearly', { waitMs: 0 }, () => {}], /invalid option waitMs/],
   ]) {
     await assert.rejects(locks.schedule(...args), { name: 'InvalidRequestError', message });
+  }
+});
+
+test('whatever rejects a schedule is one warning, and a stop is none', async (t) => {
+  await nextTurn(); // the previous test's warnings are pending
+  const warnings = [];
+  const collect = ({ message }) => warnings.push(message);
+  process.on('warning', collect);
+  t.after(() => process.off('warning', collect));
+
+  await locks.schedule('end', '@yearly', { signal: AbortSignal.abort() }, () => {});
+  for (const [args, message] of [
+    [['end', '@yearly'], /^schedule "end": it cannot run: invalid work/],
+    [['end', '61 * * * *', () => {}], /^schedule "end": it cannot run: .*61/],
+    [['end', '@yearly', { signal: new AbortController() }, () => {}], /^schedule "end": it cannot run: TypeError/],
+    [[{ token: 'secret', id: 1n }, '@yearly', () => {}], /^schedule \[Object\]: it cannot run: invalid key/],
+  ]) {
+    await assert.rejects(locks.schedule(...args));
+    await nextTurn(); // Node.js emits a warning on the next tick
+    assert.equal(warnings.length, 1, `warnings for ${message}: ${warnings}`);
+    assert.match(warnings.pop(), message);
   }
 });
 
