@@ -30,10 +30,12 @@ public final class Schedules {
     LOGGER.setFilter(message -> LOG.add(message.getMessage()));
 
     invalidSchedulesThrow();
+    unexpectedEndIsLogged();
     closeWaitsForTheRun();
     interruptedCloseCancelsTheRun();
     interruptedCallerGetsItsSchedule();
     workCanCloseItsSchedule();
+    want("the log after stops and cancellations", LOG, List.of());
     wantFailure("flag", "was interrupted", (lock, tick) -> Thread.currentThread().interrupt());
     wantFailure("early", "closed the lock", (lock, tick) -> lock.close());
     workCanExitWhileHookCloses();
@@ -70,7 +72,6 @@ public final class Schedules {
     wantInvalid("0 3 * *", LockOptions.defaults());
     wantInvalid("@daily", LockOptions.defaults().withShared(true));
     wantInvalid("@daily", LockOptions.defaults().withLimit(2));
-    want("the log", LOG, List.of());
   }
 
   private static void wantInvalid(String cron, LockOptions options) {
@@ -78,8 +79,38 @@ public final class Schedules {
       LOCKS.schedule("invalid", cron, options, (lock, tick) -> {}).close();
       throw new AssertionError("schedule has accepted " + cron);
     } catch (InvalidRequestException expected) {
-      // A bean that makes this call fails to start.
+      // A bean that makes this call fails to start, but an executor would hide the exception.
+      wantOneMessage("schedule \"invalid\" cannot run: " + expected.getMessage());
     }
+  }
+
+  private static void unexpectedEndIsLogged() throws InterruptedException {
+    try {
+      LOCKS.schedule("null", "@daily", null).close();
+      throw new AssertionError("schedule has accepted null");
+    } catch (NullPointerException expected) {
+      wantOneMessage("schedule \"null\" cannot run: " + expected);
+    }
+
+    var thrown = new Throwable("neither an Exception nor an Error");
+    var uncaught = new CompletableFuture<Throwable>();
+    LOCKS.schedule("thrown", "@every 1s", (lock, tick) -> {
+      Thread.currentThread().setUncaughtExceptionHandler((thread, e) -> uncaught.complete(e));
+      Schedules.<RuntimeException>throwUnchecked(thrown);
+    }).join();
+    want("the uncaught exception", uncaught.join(), thrown);
+    wantOneMessage("schedule \"thrown\" has ended: " + thrown);
+  }
+
+  /** Throws as Kotlin can. */
+  @SuppressWarnings("unchecked")
+  private static <T extends Throwable> void throwUnchecked(Throwable thrown) throws T {
+    throw (T) thrown;
+  }
+
+  private static void wantOneMessage(String message) {
+    want("the log", LOG, List.of(message));
+    LOG.clear();
   }
 
   private static void closeWaitsForTheRun() throws InterruptedException {
