@@ -123,6 +123,7 @@ func refusedLater(t *trial) {
 }
 
 // wantError checks that the call fails before any run, with all the words in its error.
+// A client library also logs the error, because its caller may drop it.
 func (r *replica) wantError(words ...string) {
 	r.t.Helper()
 	if code := r.WaitExit(); code == 0 {
@@ -130,6 +131,9 @@ func (r *replica) wantError(words ...string) {
 	}
 	for _, word := range words {
 		verify.Contains(r.t, "the error", strings.ToLower(r.Stderr.String()), word)
+	}
+	if !r.t.isCommand() {
+		verify.Equal(r.t, "number of messages about the end", r.logged("schedule", "cannot run"), 1)
 	}
 	r.wantNoEvent()
 }
