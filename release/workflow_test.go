@@ -46,6 +46,10 @@ func TestTagIsCheckedBeforeTheSuites(t *testing.T) {
 	wantInJob(t, "e2e", "needs: preflight")
 }
 
+func TestHTTPServerIsTestedNightlyOnTheNewestGo(t *testing.T) {
+	wantInJob(t, "newest-go", "'schedule'", "go-version: stable", "./internal/httpconn", "./internal/httpapi")
+}
+
 func TestPyPIAndNpmAreOptionalAndFollowTheRelease(t *testing.T) {
 	for job, variable := range map[string]string{"pypi": "PUBLISH_TO_PYPI", "npm": "PUBLISH_TO_NPM"} {
 		wantInJob(t, job, "if: vars."+variable+" == 'true'\n", "needs: release", "environment: "+job, "id-token: write")
@@ -64,9 +68,6 @@ func runCI(t *testing.T, failing string, args ...string) (targets []string, outp
 			t.Fatal(err)
 		}
 	}
-
-	// Go's test cache notices a change only to the files that the test itself has opened.
-	must(os.ReadFile("../.ci/run"))
 
 	calls := filepath.Join(dir, "calls")
 	cmd := exec.CommandContext(t.Context(), "../.ci/run", args...)

@@ -18,8 +18,8 @@ var RaceDetector = func() bool {
 //
 // Under the race detector, the bubble gets one core, and the test must not be parallel. The timers
 // of a bubble share one race context, so two that fire at once crash the detector
-// (https://go.dev/issue/78156). One core hides interleavings, so make test also runs these tests
-// without the detector.
+// (https://go.dev/issue/78156). One core hides interleavings, so make test RACE=1 also runs these
+// tests without the detector.
 func InVirtualTime(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	if RaceDetector {
