@@ -1,11 +1,19 @@
 package redis
 
 import (
+	"context"
 	"errors"
+	"net"
+	"os"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestClassifyErrorReplies(t *testing.T) {
@@ -44,6 +52,46 @@ func TestErrorsDoNotQuoteTokens(t *testing.T) {
 	} {
 		if got := storeError(err).Error(); strings.Contains(got, "TOKEN") {
 			t.Errorf("error = %q, want no token in it", got)
+		}
+	}
+}
+
+// failingReader accepts a request, and then fails instead of returning the reply.
+type failingReader struct {
+	net.Conn
+	fail func() error
+}
+
+func (c failingReader) Write(p []byte) (int, error) { return len(p), nil }
+func (c failingReader) Read([]byte) (int, error)    { return 0, c.fail() }
+
+// go-redis decides how it wraps these errors, so they pass through a real client.
+func TestNoFailureOfASentRequestIsCertain(t *testing.T) {
+	for _, cause := range []error{os.ErrDeadlineExceeded, syscall.ETIMEDOUT, syscall.ECONNRESET, net.ErrClosed} {
+		for _, canceled := range []bool{false, true} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+
+			options := clientOptions("unused")
+			options.ReadTimeout = time.Hour // the socket gets the context's deadline
+			options.Dialer = func(context.Context, string, string) (net.Conn, error) {
+				conn, _ := net.Pipe()
+				return failingReader{conn, func() error {
+					if canceled {
+						cancel()
+					}
+					return &net.OpError{Op: "read", Net: "tcp", Err: cause}
+				}}, nil
+			}
+			client := goredis.NewClient(options)
+			defer client.Close()
+			client.AddHook(skipHello{})
+
+			err := client.Do(ctx, "PING").Err()
+			verify.Error(t, err, cause)
+			if got := storeError(err); store.IsCertain(got) {
+				t.Errorf("storeError(%q) = %q and certain, want an unknown outcome", err, got)
+			}
 		}
 	}
 }
