@@ -89,28 +89,34 @@ func TestModesThatVerifyTheServer(t *testing.T) {
 	server := postgrestest.Start(t)
 	server.EnableTLS(ca)
 	right, wrong := newPEM(t, string(ca.CertPEM)), newPEM(t, string(servertest.NewCA(t).CertPEM))
+	commented := newPEM(t, string(servertest.NewCA(t).CertPEM)+"# "+string(ca.CertPEM))
 
 	for parameters, connects := range map[string]bool{
-		"sslmode=allow&sslrootcert=" + wrong:                           true,
-		"sslmode=prefer&sslrootcert=" + wrong:                          true,
-		"sslmode=require":                                              true,
-		"sslmode=require&sslrootcert=" + right:                         true,
-		"sslmode=require&sslrootcert=" + right + "&":                   true,
-		"sslmode=require&sslrootcert=" + wrong:                         false,
-		"sslmode=require&sslrootcert=" + wrong + "&sslrootcert=":       true,
-		"sslmode=require&sslrootcert=&sslrootcert=" + wrong:            false,
-		"sslmode=require&%73slrootcert=" + wrong:                       false,
-		"sslmode=require&sslrootcert=system":                           false,
-		"sslmode=require&host=/missing,127.0.0.1&sslrootcert=" + right: true,
-		"sslmode=require&host=/missing,127.0.0.1&sslrootcert=" + wrong: false,
-		"ssl=true&sslrootcert=" + right:                                true,
-		"ssl=true&sslrootcert=" + wrong:                                false,
-		"sslmode=verify-ca&sslrootcert=" + right:                       true,
-		"sslmode=verify-ca&sslrootcert=" + wrong:                       false,
-		"sslmode=verify-full&sslrootcert=" + right:                     false,
+		"sslmode=allow&sslrootcert=" + wrong:                              true,
+		"sslmode=prefer&sslrootcert=" + wrong:                             true,
+		"sslmode=require":                                                 true,
+		"sslmode=require&sslrootcert=" + right:                            true,
+		"sslmode=require&sslrootcert=" + right + "&":                      true,
+		"sslmode=require&sslrootcert=" + wrong:                            false,
+		"sslmode=require&sslrootcert=" + wrong + "&sslrootcert=":          true,
+		"sslmode=require&sslrootcert=&sslrootcert=" + wrong:               false,
+		"sslmode=require&%73slrootcert=" + wrong:                          false,
+		"sslmode=require&sslrootcert=system&sslrootcert=" + right:         true,
+		"sslmode=require&sslrootcert=" + right + "& sslrootcert=" + wrong: false,
+		"sslmode=require&sslrootcert=" + commented:                        false,
+		"sslmode=require&sslrootcert=system":                              false,
+		"sslmode=require&host=/missing,127.0.0.1&sslrootcert=" + right:    true,
+		"sslmode=require&host=/missing,127.0.0.1&sslrootcert=" + wrong:    false,
+		"ssl=true&sslrootcert=" + right:                                   true,
+		"ssl=true&sslrootcert=" + wrong:                                   false,
+		"sslmode=verify-ca&sslrootcert=" + right:                          true,
+		"sslmode=verify-ca&sslrootcert=" + wrong:                          false,
+		"sslmode=verify-full&sslrootcert=" + right:                        false,
 
 		"sslmode=verify-full&host=db.invalid&hostaddr=127.0.0.1&sslrootcert=" + right: true,
 		"sslmode=verify-full&host=db.invalid&hostaddr=127.0.0.1&sslrootcert=" + wrong: false,
+
+		"host=db.invalid&hostaddr=127.0.0.1&sslmode=verify-full&sslrootcert=" + right + "&sslrootcert=system": false,
 	} {
 		err := connectOnce(t, server.URL()+"&"+parameters)
 		if connects && err != nil || !connects && !strings.Contains(fmt.Sprint(err), "x509") {
@@ -150,6 +156,7 @@ func TestClientCertificates(t *testing.T) {
 			"UTF-16":                                  {utf16(root), utf16(cert), utf16(key)},
 			"the key before the certificate":          {root, key + cert, key + cert},
 			"the certificate before the key":          {root, cert + key, cert + key},
+			"an encrypted key with CRLF":              {root, cert, windows(encrypted)},
 			"an encrypted key":                        {root, cert, encrypted},
 			"the certificate before an encrypted key": {root, cert + encrypted, cert + encrypted},
 		} {
@@ -188,7 +195,7 @@ func TestUnusableTLSFiles(t *testing.T) {
 		"sslcert=" + certFile:                          "sslkey",
 		"sslkey=" + encrypted:                          "sslcert",
 		"sslcert=" + certFile + "&sslkey=" + empty:     empty,
-		"sslcert=" + certFile + "&sslkey=" + encrypted: "sslpassword",
+		"sslcert=" + certFile + "&sslkey=" + encrypted: "set sslpassword",
 
 		"sslcert=" + certFile + "&sslkey=" + encrypted + "&sslpassword=other-secret": "sslpassword",
 	} {
