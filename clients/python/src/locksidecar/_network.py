@@ -5,6 +5,7 @@ client retries only after a NetworkError, so that such an exception reaches the 
 """
 
 import errno
+import signal
 import traceback
 
 MESSAGES_WITHOUT_ERRNO = ("timed out", "AF_UNIX path too long")  # of the socket module
@@ -39,8 +40,15 @@ def out_of_descriptors(error: BaseException | None) -> bool:
 
 
 def from_signal_handler(error: BaseException) -> bool:
-    """Recognizes a handler in the traceback by its argument: the frame that it has interrupted."""
+    """Recognizes a handler in the traceback by its code, or by its argument: the frame that it has interrupted.
+
+    Neither is enough alone. A handler can uninstall itself, and it can delete its arguments.
+    """
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    handlers = [getattr(signal.getsignal(number), "__code__", None) for number in signal.valid_signals()]
+    if any(frame.f_code is code for frame in frames for code in handlers):
+        return True
+
     for caller, callee in zip(frames, frames[1:]):
         for value in callee.f_locals.values():
             arguments = value if type(value) is tuple else (value,)
