@@ -90,7 +90,7 @@ func configInfo(monitor *monitoringv1.PodMonitor, pod target, release, scope str
 	for _, rule := range monitor.Spec.PodMetricsEndpoints[0].RelabelConfigs {
 		config := relabel.DefaultRelabelConfig
 		config.NameValidationScheme = model.LegacyValidation
-		config.Regex = relabel.MustNewRegexp(rule.Regex)
+		config.Regex = relabel.MustNewRegexp(*rule.Regex)
 		config.Replacement = *rule.Replacement
 		config.TargetLabel = rule.TargetLabel
 		for _, source := range rule.SourceLabels {
