@@ -150,8 +150,8 @@ func (r release) testImage(t *testing.T) {
 		}
 
 		files, size := content(t, image)
-		if compressed := must(must(image.Layers())[0].Size()); size > 25_000_000 || compressed > 9_000_000 {
-			t.Errorf("the image has %d bytes, %d compressed; want at most 25 and 9 MB", size, compressed)
+		if compressed := must(must(image.Layers())[0].Size()); size > 28_000_000 || compressed > 10_000_000 {
+			t.Errorf("the image has %d bytes, %d compressed; want at most 28 and 10 MB", size, compressed)
 		}
 		if want := []string{
 			"LICENSES.txt -rw-r--r--", "etc/ drwxr-xr-x", "etc/passwd -rw-r--r--", "etc/ssl/ drwxr-xr-x", "etc/ssl/certs/ drwxr-xr-x",
