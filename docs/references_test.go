@@ -46,6 +46,9 @@ func TestReferencesInSources(t *testing.T) {
 // released versions. Releases print problems.md and both pages named install.md as URLs, so those
 // must stay. The compatibility suite checks the anchors of docs/problems.md.
 var releasedTargets = []string{
+	"charts/locksidecar/README.md#values",
+	"clients/node/index.d.ts",
+	"clients/python/README.md#schedules",
 	"docs/api.md#lost-locks",
 	"docs/api.md#timeouts",
 	"docs/chart.md#admission-checks",
@@ -53,6 +56,7 @@ var releasedTargets = []string{
 	"docs/chart.md#leases-as-the-store",
 	"docs/chart.md#multiple-stores",
 	"docs/chart.md#native-or-classic",
+	"docs/chart.md#short-lived-credentials",
 	"docs/commands.md",
 	"docs/compatibility.md",
 	"docs/config.md",
@@ -61,6 +65,7 @@ var releasedTargets = []string{
 	"docs/deploy/install.md#client-libraries",
 	"docs/deploy/kubernetes.md",
 	"docs/deploy/kustomize.md#move-to-the-chart",
+	"docs/deploy/pods.md#native-or-classic",
 	"docs/deploy/stores/leases.md#commands-outside-the-cluster",
 	"docs/deploy/stores/leases.md#outages-and-ttl",
 	"docs/deploy/stores/leases.md#permissions",
@@ -72,9 +77,11 @@ var releasedTargets = []string{
 	"docs/deploy/stores/zookeeper.md#permissions",
 	"docs/every.md",
 	"docs/exec.md",
+	"docs/expressions.md",
 	"docs/guarantees.md",
 	"docs/guides/jobs.md",
 	"docs/guides/schedule.md",
+	"docs/guides/schedule.md#spring",
 	"docs/install.md#client-libraries",
 	"docs/limits.md#connections",
 	"docs/metrics.md",
@@ -83,6 +90,8 @@ var releasedTargets = []string{
 	"docs/operate/operations.md#shutdown",
 	"docs/operate/troubleshooting.md#my-lock-was-lost",
 	"docs/problems.md",
+	"e2e/chart/testdata/app",
+	"examples/kubernetes/kustomize",
 	"examples/kubernetes/without-chart.yaml",
 }
 
@@ -138,14 +147,28 @@ func TestSettingsHavePrefix(t *testing.T) {
 	}
 }
 
+// Each alert has a section named after it, and its runbook_url leads there.
 func TestAlertsAreExplained(t *testing.T) {
-	defined := captures(`- alert: (\w+)`, readFile(t, "charts/locksidecar/files/rules.yaml"))
-	explained := captures("(?m)^\\| `(Locksidecar\\w+)`", readFile(t, "docs/operate/operations.md"))
+	const page = "docs/operate/alerts.md"
+	pageURL := "https://" + captures(`(?m)^module (\S+)`, readFile(t, "go.mod"))[0] + "/blob/main/" + page
 
+	var defined []string
+	rules := strings.Split(readFile(t, "charts/locksidecar/files/rules.yaml"), "- alert: ")[1:]
+	for _, rule := range rules {
+		name, _, _ := strings.Cut(rule, "\n")
+		defined = append(defined, name)
+
+		got := captures(`(?m)^ +runbook_url: (.*)`, rule)
+		if want := []string{pageURL + "#" + strings.ToLower(name)}; !slices.Equal(got, want) {
+			t.Errorf("runbook_url of %s = %q, want %q", name, got, want)
+		}
+	}
+
+	explained := captures(`(?m)^## (Locksidecar\w+)$`, readFile(t, page))
 	slices.Sort(defined)
 	slices.Sort(explained)
 	if len(defined) == 0 || !slices.Equal(explained, defined) {
-		t.Errorf("alerts in docs/operate/operations.md = %q, want %q", explained, defined)
+		t.Errorf("sections of %s = %q, want %q", page, explained, defined)
 	}
 }
 

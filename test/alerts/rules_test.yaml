@@ -16,10 +16,12 @@ tests:
             exp_annotations:
               summary: "a:5626 lost a lock (cause: expired)"
               description: &lost The work was interrupted, or two clients worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/operate/troubleshooting.md#my-lock-was-lost has the next steps.
+              runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlocklost
           - exp_labels: {severity: critical, cause: taken, instance: "10.0.0.7:5626", namespace: shop, pod: web-0}
             exp_annotations:
               summary: "shop/web-0 lost a lock (cause: taken)"
               description: *lost
+              runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlocklost
       - {alertname: LocksidecarLockLost, eval_time: 10m, exp_alerts: []}
 
   - name: a break, a forced release and a shutdown are routine
@@ -47,6 +49,7 @@ tests:
             exp_annotations:
               summary: The scheduled job report in shop is 25m 0s overdue
               description: Its runs fail, hang or start too late. Search the application's log for the key, and run locksidecar status KEY.
+              runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarscheduleoverdue
       - {alertname: LocksidecarScheduleOverdue, eval_time: 40m, exp_alerts: []}
 
   - name: short runs that keep failing do not reset the alert
@@ -113,10 +116,12 @@ tests:
             exp_annotations:
               summary: Clients of stuck have waited for a lock for five minutes
               description: &wait Run locksidecar ls there to find the key, and then locksidecar status KEY. If the waiter is the standby of a leader election, add its key to LOCKSIDECAR_METRIC_KEYS.
+              runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlongwait
           - exp_labels: {severity: warning, instance: retrying}
             exp_annotations:
               summary: Clients of retrying have waited for a lock for five minutes
               description: *wait
+              runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlongwait
 
   - name: each alert about one sidecar keeps its instance, and spares a healthy one
     interval: 1m

@@ -11,6 +11,7 @@ groups:
         annotations:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} lost a lock (cause: {{ $labels.cause }})"
           description: The work was interrupted, or two clients worked at the same time. Search the sidecar's log for "lock lost" to find the key. docs/operate/troubleshooting.md#my-lock-was-lost has the next steps.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlocklost
       # Three groups of pods must share their locks: those of one store of a release, those that
       # get their settings from one namespace, and those of one workload. The PodMonitor adds the
       # locksidecar_ labels. locksidecar_io_store is the store's name and a hash of its values.
@@ -26,6 +27,7 @@ groups:
         annotations:
           summary: Pods of {{ with $labels.store }}the store {{ . }}{{ end }}{{ $labels.namespace }}{{ with $labels.locksidecar_workload }}/{{ . }}{{ end }} do not share their locks
           description: A Helm upgrade, a rollback or an annotation changed the store or the key prefix while pods were running. An old pod and a new pod can hold the same lock. Stop the old pods.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlocksintwoplaces
       - alert: LocksidecarHeldTooLong
         expr: sum by (namespace, pod, instance) (increase(locksidecar_locks_lost_total{cause="max_hold"}[5m])) > 0
         labels:
@@ -33,6 +35,7 @@ groups:
         annotations:
           summary: A lock of {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} reached its max_hold limit
           description: The application is stuck, or max_hold is too short for its work.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarheldtoolong
       # The maximum is that of the replica that knows most, such as the one that is running the tick.
       # Each run interrupts the first clause. The second continues through such runs once two of them
       # have interrupted it, as in a crash loop. One late run that succeeds does not match it.
@@ -52,6 +55,7 @@ groups:
         annotations:
           summary: "The scheduled job {{ $labels.key }}{{ with $labels.namespace }} in {{ . }}{{ end }} is {{ $value | humanizeDuration }} overdue"
           description: Its runs fail, hang or start too late. Search the application's log for the key, and run locksidecar status KEY.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarscheduleoverdue
       # The second clause finds clients that wait briefly and retry. It omits sidecars that export
       # locksidecar_lock_held or have a schedule, because their standbys can do the same.
       - alert: LocksidecarLongWait
@@ -70,6 +74,7 @@ groups:
         annotations:
           summary: "Clients of {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} have waited for a lock for five minutes"
           description: Run locksidecar ls there to find the key, and then locksidecar status KEY. If the waiter is the standby of a leader election, add its key to LOCKSIDECAR_METRIC_KEYS.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlongwait
       - alert: LocksidecarRenewalLate
         expr: max by (namespace, pod, instance) (locksidecar_locks_at_risk) > 0
         for: 1m
@@ -78,6 +83,7 @@ groups:
         annotations:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot renew {{ $value }} of its locks"
           description: The locks will be lost when their TTL expires. Check whether the store is slow or unavailable, and whether the sidecar's CPU is throttled.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarrenewallate
       - alert: LocksidecarRenewalSlackLow
         expr: histogram_quantile(0.01, sum by (namespace, pod, instance, le) (rate(locksidecar_renewal_slack_seconds_bucket[5m]))) < 0.5
         for: 5m
@@ -86,6 +92,7 @@ groups:
         annotations:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} renews locks just before they expire"
           description: At least 1% of renewals had less than 0.5 s of validity left. Check the store's latency, or increase the TTL.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarrenewalslacklow
       - alert: LocksidecarStoreUnreachable
         expr: min by (namespace, pod, instance) (locksidecar_store_up) == 0
         for: 1m
@@ -94,6 +101,7 @@ groups:
         annotations:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has not reached its store for a minute"
           description: The sidecar cannot acquire locks, and it loses held locks when their TTL expires.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarstoreunreachable
       - alert: LocksidecarLocksLeftToExpire
         expr: sum by (namespace, pod, instance) (increase(locksidecar_releases_total{result="unconfirmed"}[10m])) > 0
         labels:
@@ -101,6 +109,7 @@ groups:
         annotations:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} could not confirm the release of a lock"
           description: The store did not respond to a release. The sidecar retries it. Waiters are delayed until a retry succeeds or the lock expires.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlockslefttoexpire
       - alert: LocksidecarOrphan
         expr: sum by (namespace, pod, instance) (increase(locksidecar_orphans_total[1h])) > 0
         labels:
@@ -108,6 +117,7 @@ groups:
         annotations:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} found a value without a TTL at a lock's key"
           description: The value never expires, so no client can acquire the lock. Find the key in the sidecar's log and inspect it in the store.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarorphan
       - alert: LocksidecarStoreCheck
         expr: max by (namespace, pod, instance, check) (locksidecar_warnings{check!="permissions"}) == 1
         for: 10m
@@ -116,3 +126,4 @@ groups:
         annotations:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} reports the store warning {{ $labels.check }}"
           description: The store's configuration or clock puts locks at risk. The sidecar's log has the details.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarstorecheck
