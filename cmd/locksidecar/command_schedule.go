@@ -47,7 +47,7 @@ func scheduleCommand() *cobra.Command {
 	}
 
 	flags := cmd.Flags()
-	flags.Int("attempts", 0, "Start a tick at most `N` times (1 to 10) on all replicas together, counting crashes")
+	flags.Int("attempts", 0, "Start a tick at most `N` times (1 to 10) on all replicas together, counting crashes (default: each replica tries once, and again after each restart)")
 	flags.Var(newDurationValue(""), "retry-delay", "With --attempts, the least time between the first two starts; it then doubles (default 10s)")
 	flags.Var(newDurationValue(""), "max-delay", "Drop a tick that cannot start within DURATION (default: it can start until the next tick)")
 	flags.Var(newDurationValue(duration.Format(defaultBackgroundWait)), "background-wait", "Time for CMD's background processes to finish after CMD has exited")

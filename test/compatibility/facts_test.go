@@ -32,6 +32,8 @@ var intendedChanges = []struct {
 		"net/http lets Transfer-Encoding override Content-Length, as RFC 9112 allows"},
 	{`TestHTTPAPI/0\.[1-6]\.0`, `\d+\. GET /( as text| as a stream: event: snapshot)?: (locks\.lost|lost\.matching) = 0`,
 		"the status omitted a lost lock after its release, although the log and the metric counted it"},
+	{"TestCommandsAndFlags/0.8.0", `schedule --attempts defaults to 0`,
+		"the reference showed a default that the flag refuses; the flag itself is unchanged"},
 }
 
 // compareFacts collects the facts of a release and of the current version, and
