@@ -20,10 +20,11 @@ const (
 
 	// revisionsPerLease limits the tombstones of one lease, because etcd deletes them in one
 	// step. With authentication, it also checks them all for each new one. The revision counts
-	// the writes of all processes.
+	// the writes of all processes, and a lease gets up to about 500 done records.
 	revisionsPerLease = 1024
 
-	// successGroups is the number of leases for the last successes of one interval.
+	// successGroups is the number of leases for the last successes of one interval, which is
+	// about nine hours long.
 	successGroups = 64
 )
 

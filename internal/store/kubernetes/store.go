@@ -29,6 +29,10 @@ const Margin = 5 * time.Second
 const pingInterval = time.Minute
 
 // limits protect the control plane. docs/deploy/stores/leases.md states them.
+//
+// Rate and Burst allow a pod with four workers 20 scheduled jobs in the same minute. A job with
+// attempts needs two acquisitions for each attempt, and one more for each other worker if a run
+// outlasts retry_delay. Without attempts, every worker needs up to two for each tick.
 var limits = record.Limits{
 	Holders:          100,
 	WaitingProcesses: 30,

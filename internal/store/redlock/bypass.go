@@ -10,6 +10,9 @@ import (
 // A vote that only the head stores blocks the queue although the lock is free. It remains
 // if a release is lost, or if a process dies. Deleting it would be unsafe, because its
 // owner may still count it. Claims use the next node as their head instead.
+//
+// A claim that does not wait can be refused instead if the lock has waiters, if its TTL is below
+// 10 s, or if the store timeout is below 2.5 s.
 const (
 	// staleAfter is the time that the owner of a lone vote has to win a majority or to
 	// release the vote.
