@@ -89,8 +89,8 @@ func (r release) addGoClientFromClone(u user) {
 	u.takeLock("go", "run", ".")
 }
 
-// upgradeGoClient follows CHANGELOG.md with a program for version 0.4.0, whose client
-// was a package of the root module.
+// upgradeGoClient follows docs/operate/early-versions.md with a program for version 0.4.0,
+// whose client was a package of the root module.
 func (r release) upgradeGoClient(u user) {
 	u.dir = u.TempDir()
 	u.writeFile("go.mod", "module example.com/worker\n\ngo 1.26.0\n")
