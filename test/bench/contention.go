@@ -118,7 +118,7 @@ func contention(r *runner) []result {
 		return c.rate()
 	}, r.rateOf(alone))
 	return []result{
-		p.result("Throughput, 32 workers on one key, 4 sidecars", "one worker", rate),
+		p.throughputResult("Throughput, 32 workers on one key, 4 sidecars", "one worker"),
 		{name: "Fairness among 32 workers: highest / lowest cycle count", unit: "×", value: median(imbalance)},
 		{name: "Tail latency among 32 workers: p99 / mean cycle time", unit: "×", value: median(tail)},
 	}

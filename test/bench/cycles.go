@@ -16,5 +16,5 @@ func latency(r *runner) []result {
 func throughput(r *runner) []result {
 	subject, bare := r.startWithBareHandler(64)
 	p := r.compare(9, r.rateOf(subject), r.rateOf(bare))
-	return []result{p.result("Throughput, 64 clients on separate keys", "bare handler", rate)}
+	return []result{p.throughputResult("Throughput, 64 clients on separate keys", "bare handler")}
 }

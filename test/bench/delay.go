@@ -85,6 +85,6 @@ func (n network) delay() time.Duration {
 // delayResult measures the delay once more, as a row of the table.
 func (n network) delayResult(name string) result {
 	want := 1e3 * networkDelay.Seconds()
-	row := result{name: name + ": measured delay per round trip", unit: "ms", value: 1e3 * n.delay().Seconds()}
+	row := result{name: name + ": measured delay per round trip", unit: "ms", value: 1e3 * n.delay().Seconds(), section: slowStore}
 	return row.atLeast(want - maxDelayErrorMS).atMost(want + maxDelayErrorMS)
 }

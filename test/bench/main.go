@@ -1,9 +1,11 @@
 // Command bench measures locksidecar and comparable libraries on one machine and
-// prints a Markdown table. Run it in its directory; see README.md.
+// prints a Markdown table. With -write, it also updates the pages of results. Run it in its
+// directory; see README.md.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -19,6 +21,9 @@ type benchmark struct {
 	measure  func(*runner) []result
 	redlocks int // how often it calls startRedlock
 
+	// section gets the rows that name no section of their own.
+	section *section
+
 	// onRequest benchmarks run only if -rows names them, so the manual does not have their rows.
 	onRequest bool
 
@@ -29,29 +34,29 @@ type benchmark struct {
 
 var benchmarks = slices.Concat(
 	[]benchmark{
-		{name: "clients/python", measure: pythonClient},
-		{name: "clients/go", measure: goClient},
-		{name: "clients/advisory", measure: goClientOnPostgres},
-		{name: "network/python", measure: pythonOverNetwork},
-		{name: "network/go", measure: goOverNetwork},
-		{name: "network/postgres", measure: postgresOverNetwork},
-		{name: "latency", measure: latency},
-		{name: "throughput", measure: throughput},
-		{name: "contention", measure: contention},
-		{name: "handover", measure: handover},
-		{name: "redis-cpu", measure: redisCPU},
-		{name: "semaphore", measure: semaphore},
-		{name: "killed", measure: killed},
-		{name: "release-on-exit/killed", measure: containerKilled},
-		{name: "release-on-exit/cost", measure: releaseOnExitCost},
-		{name: "redlock", measure: redlock, redlocks: 1},
-		{name: "etcd", measure: etcd},
-		{name: "postgres", measure: postgres},
-		{name: "postgres-commit", measure: postgresCommit},
-		{name: "kubernetes", measure: kubernetes},
-		{name: "zookeeper", measure: zooKeeper},
-		{name: "schedule/ticks", measure: scheduleTicks},
-		{name: "schedule/attempts", measure: scheduleAttempts},
+		{name: "clients/python", measure: pythonClient, section: lockCost},
+		{name: "clients/go", measure: goClient, section: lockCost},
+		{name: "clients/advisory", measure: goClientOnPostgres, section: lockCost},
+		{name: "network/python", measure: pythonOverNetwork, section: lockCost},
+		{name: "network/go", measure: goOverNetwork, section: lockCost},
+		{name: "network/postgres", measure: postgresOverNetwork, section: lockCost},
+		{name: "latency", measure: latency, section: lockCost},
+		{name: "throughput", measure: throughput, section: lockCost},
+		{name: "contention", measure: contention, section: manyWaiters},
+		{name: "handover", measure: handover, section: manyWaiters},
+		{name: "redis-cpu", measure: redisCPU, section: sharedKey},
+		{name: "semaphore", measure: semaphore, section: manyWaiters},
+		{name: "killed", measure: killed, section: afterCrash},
+		{name: "release-on-exit/killed", measure: containerKilled, section: afterCrash},
+		{name: "release-on-exit/cost", measure: releaseOnExitCost, section: overhead},
+		{name: "redlock", measure: redlock, section: lockCost, redlocks: 1},
+		{name: "etcd", measure: etcd, section: lockCost},
+		{name: "postgres", measure: postgres, section: lockCost},
+		{name: "postgres-commit", measure: postgresCommit, section: lockCost},
+		{name: "kubernetes", measure: kubernetes, section: sharedKey},
+		{name: "zookeeper", measure: zooKeeper, section: lockCost},
+		{name: "schedule/ticks", measure: scheduleTicks, section: scheduleLoad},
+		{name: "schedule/attempts", measure: scheduleAttempts, section: scheduleLoad},
 
 		{name: "previous/redis", measure: previousOnRedis, onRequest: true},
 		{name: "previous/redlock", measure: previousOnRedlock, redlocks: 1, onRequest: true},
@@ -59,35 +64,36 @@ var benchmarks = slices.Concat(
 		{name: "previous/postgres", measure: previousOnPostgres, onRequest: true},
 		{name: "previous/kubernetes", measure: previousOnKubernetes, onRequest: true},
 
-		{name: "dead-waiters", measure: deadWaiters, redlocks: 1},
-		{name: "growth", measure: growth, redlocks: 4},
-		{name: "postgres-growth", measure: postgresGrowth},
-		{name: "zookeeper-growth", measure: zooKeeperGrowth},
+		{name: "dead-waiters", measure: deadWaiters, section: manyWaiters, redlocks: 1},
+		{name: "growth", measure: growth, section: storeLoad, redlocks: 4},
+		{name: "postgres-growth", measure: postgresGrowth, section: storeLoad},
+		{name: "zookeeper-growth", measure: zooKeeperGrowth, section: storeLoad},
 
-		{name: "kubernetes-growth", measure: kubernetesGrowth, group: "slow"},
-		{name: "waiting", measure: waiting, group: "slow"},
-		{name: "memory", measure: memory, group: "slow"},
-		{name: "schedule/memory", measure: scheduleMemory, group: "slow"},
-		{name: "distant", measure: distant, group: "slow"},
-		{name: "etcd-held", measure: etcdHeld, group: "slow"},
-		{name: "handover-traffic/postgres", measure: postgresHandoverTraffic, group: "slow"},
-		{name: "handover-traffic/kubernetes", measure: kubernetesHandoverTraffic, group: "slow"},
+		{name: "kubernetes-growth", measure: kubernetesGrowth, section: storeLoad, group: "slow"},
+		{name: "waiting", measure: waiting, section: manyWaiters, group: "slow"},
+		{name: "memory", measure: memory, section: memoryUse, group: "slow"},
+		{name: "schedule/memory", measure: scheduleMemory, section: memoryUse, group: "slow"},
+		{name: "distant", measure: distant, section: slowStore, group: "slow"},
+		{name: "etcd-held", measure: etcdHeld, section: holdingLocks, group: "slow"},
+		{name: "handover-traffic/postgres", measure: postgresHandoverTraffic, section: storeLoad, group: "slow"},
+		{name: "handover-traffic/kubernetes", measure: kubernetesHandoverTraffic, section: storeLoad, group: "slow"},
 
-		{name: "held", measure: held},
-		{name: "sigterm", measure: sigterm},
-		{name: "hung-shard", measure: hungShard},
+		{name: "held", measure: held, section: holdingLocks},
+		{name: "sigterm", measure: sigterm, section: holdingLocks},
+		{name: "hung-shard", measure: hungShard, section: slowStore},
 	},
-	onEach(withoutRecords, "burst", burst),
-	onEach(allStores, "many-sidecars", manySidecars),
+	onEach(withoutRecords, "burst", burst, manyWaiters),
+	onEach(allStores, "many-sidecars", manySidecars, manyWaiters),
 )
 
 // onEach returns a benchmark for each store. measure must start its store once.
-func onEach(kinds []storeKind, name string, measure func(*runner, storeKind) []result) (all []benchmark) {
+func onEach(kinds []storeKind, name string, measure func(*runner, storeKind) []result, s *section) (all []benchmark) {
 	for _, store := range kinds {
 		all = append(all, benchmark{
 			name:     name + "/" + store.id,
 			measure:  func(r *runner) []result { return measure(r, store) },
 			redlocks: store.redlocks,
+			section:  s,
 		})
 	}
 	return all
@@ -100,7 +106,13 @@ func main() {
 	flag.BoolVar(&r.short, "short", false, "run each benchmark briefly, as a smoke test")
 	flag.StringVar(&r.binary, "binary", "", "`path` of the locksidecar binary to measure (default: build the working tree)")
 	flag.StringVar(&r.baseline, "baseline", "", "`path` of a locksidecar binary to compare with; the rows are then "+benchmarkNames(versionBenchmarks))
+	write := flag.Bool("write", false, "update "+comparisonsPage+" and "+scalingPage)
 	flag.Parse()
+
+	if *write && (*rows != "" || r.short || r.baseline != "") {
+		fmt.Fprintln(os.Stderr, "bench: -write replaces all published rows, so it cannot be used with -rows, -short or -baseline")
+		os.Exit(2)
+	}
 
 	available := benchmarks
 	if r.baseline != "" {
@@ -110,7 +122,13 @@ func main() {
 	if err == nil {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		context.AfterFunc(ctx, stop) // a second signal exits immediately
-		err = r.printTable(ctx, selected, os.Stdout, os.Stderr)
+
+		var results report
+		results, err = r.printTable(ctx, selected, os.Stdout, os.Stderr)
+		if *write {
+			// If a benchmark has failed, the pages get the rows of the others.
+			err = errors.Join(err, results.writePages("."))
+		}
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)

@@ -10,7 +10,7 @@ import (
 func (p *process) idleMemory(name string) result {
 	time.Sleep(time.Until(p.since.Add(8 * time.Second))) // it returns its start-up memory after 5 s
 	anonymous, rss := p.memoryMiB()
-	return result{name: name, unit: "MiB", value: anonymous, detail: fmt.Sprintf("RSS %.2f MiB", rss), highest: maxIdleMiB}
+	return result{name: name, unit: "MiB", value: anonymous, detail: fmt.Sprintf("RSS %.2f MiB", rss), highest: maxIdleMiB, section: memoryUse}
 }
 
 func memory(r *runner) []result {

@@ -59,6 +59,7 @@ func postgres(r *runner) []result {
 		inTurns.result("PostgreSQL, a key that another sidecar used last, p50", lockTable, seconds),
 		{
 			name:     "PostgreSQL, a key that another sidecar used last: round trips",
+			section:  overhead,
 			unit:     "per cycle",
 			value:    r.roundTripsPerCycle(proxy, r.inTurns(counted)),
 			baseline: fmt.Sprint("the same sidecar: ", r.roundTripsPerCycle(proxy, r.inTurns(counted[:1]))),

@@ -97,9 +97,9 @@ func redlock(r *runner) []result {
 	return []result{
 		one.result("Redlock (3 servers), one client, p50", "redsync behind HTTP", seconds),
 		oneInProcess.result("The same, against the library inside the client", "redsync", seconds),
-		many.result("Redlock (3 servers), throughput, 64 clients on separate keys", "redsync behind HTTP", rate),
-		manyInProcess.result("The same, against the library inside the client", "redsync", rate),
-		{name: "Redlock (3 servers), handover among 32 workers, p50", unit: "ms", value: median(p50)},
+		many.throughputResult("Redlock (3 servers), throughput, 64 clients on separate keys", "redsync behind HTTP"),
+		manyInProcess.throughputResult("The same, against the library inside the client", "redsync"),
+		{name: "Redlock (3 servers), handover among 32 workers, p50", unit: "ms", value: median(p50), section: manyWaiters},
 		idle.idleMemory("Redlock, anonymous memory, idle"),
 	}
 }

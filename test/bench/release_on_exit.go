@@ -55,7 +55,7 @@ func releaseOnExitCost(r *runner) []result {
 	costs := interleave(r.rounds(settingRounds), costOf(watching), costOf(plain), costOf(previous))
 	return []result{
 		compareBy(cycleCost.latency, costs[0], costs[1]).result("Acquire and release with release-on-exit, p50", "without it", seconds).atMost(maxSettingCost),
-		compareBy(cycleCost.cpu, costs[0], costs[1]).result("The same: sidecar CPU", "without it", seconds).atMost(maxSettingCost),
+		compareBy(cycleCost.cpu, costs[0], costs[1]).result("Acquire and release with release-on-exit, sidecar CPU", "without it", seconds).atMost(maxSettingCost),
 		compareBy(cycleCost.latency, costs[1], costs[2]).result("Acquire and release without release-on-exit, p50", release.Version, seconds),
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,17 +17,18 @@ import (
 const benchmarkTimeout = 4 * time.Minute
 
 // printTable prepares the run, and prints the benchmarks' rows. Durations, errors and the
-// targets that were met go to log, because the table is a page for users.
-func (r *runner) printTable(ctx context.Context, selected []benchmark, table, log io.Writer) (err error) {
+// targets that were met go to log.
+func (r *runner) printTable(ctx context.Context, selected []benchmark, table, log io.Writer) (results report, err error) {
 	r.dir, err = os.MkdirTemp("", "locksidecar-bench-")
 	if err != nil {
-		return err
+		return report{}, err
 	}
 	defer os.RemoveAll(r.dir)
 
 	start := time.Now()
 	defer func() { fmt.Fprintf(log, "total: %v\n", time.Since(start).Round(time.Second)) }()
 
+	var caption string
 	r.ctx = ctx
 	defer r.stopAll()
 	err = catch(func() {
@@ -34,19 +36,21 @@ func (r *runner) printTable(ctx context.Context, selected []benchmark, table, lo
 			r.binary = r.build()
 		}
 		r.prepareRedlocks(selected)
-		fmt.Fprint(table, r.caption(), "\n\n", tableHead)
+		caption = r.caption()
+		fmt.Fprint(table, caption, "\n\n", tableHead(columns))
 	})
 	if err != nil {
-		return err
+		return report{}, err
 	}
 	fmt.Fprintf(log, "set-up: %v\n", time.Since(start).Round(time.Second))
 
-	return r.printRows(selected, table, log)
+	results, err = r.printRows(selected, table, log)
+	results.caption = caption
+	return results, err
 }
 
 // printRows prints each benchmark's rows as soon as its group has ended. It continues after a failure.
-func (r *runner) printRows(selected []benchmark, table, log io.Writer) error {
-	var verdicts []verdict
+func (r *runner) printRows(selected []benchmark, table, log io.Writer) (results report, err error) {
 	var failed []string
 	for _, group := range groupsOf(selected) {
 		outcomes := make([]outcome, len(group))
@@ -61,23 +65,25 @@ func (r *runner) printRows(selected []benchmark, table, log io.Writer) error {
 			fmt.Fprintf(log, "%s: %v\n", name, o.duration.Round(time.Second))
 			if o.err != nil {
 				fmt.Fprintf(log, "%s failed: %v\n", name, o.err)
-				verdicts = append(verdicts, verdict{"FAILED", name})
+				results.verdicts = append(results.verdicts, verdict{"FAILED", name})
 				failed = append(failed, name)
 			}
 			for _, row := range o.rows {
+				row.section = cmp.Or(row.section, group[i].section)
+				results.rows = append(results.rows, row)
 				fmt.Fprint(table, row)
 				if row.hasTarget() && !r.short {
-					verdicts = append(verdicts, row.verdict())
+					results.verdicts = append(results.verdicts, row.verdict())
 				}
 			}
 		}
 	}
 
-	printVerdicts(verdicts, table, log)
+	printVerdicts(results.verdicts, table, log)
 	if len(failed) > 0 {
-		return fmt.Errorf("rows are missing; measure them with make bench ROWS=%s", strings.Join(failed, ","))
+		return results, fmt.Errorf("rows are missing; measure them with make bench ROWS=%s", strings.Join(failed, ","))
 	}
-	return nil
+	return results, nil
 }
 
 // groupsOf returns the benchmarks that run at the same time, in order.

@@ -14,24 +14,70 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
 )
 
-const tableHead = "| Measurement | Result | Baseline |\n|---|---|---|\n"
+var columns = []string{"Measurement", "locksidecar", "Baseline", "Ratio"}
+
+func tableHead(names []string) string {
+	return tableLine(names) + strings.Repeat("|---", len(names)) + "|\n"
+}
+
+func tableLine(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
 // result is one row of the table.
 type result struct {
-	name             string
-	unit             string
-	value            float64
-	detail, baseline string  // absolute values, shown next to the result
-	highest, lowest  float64 // the acceptable values; 0 means no target
+	name            string
+	unit            string
+	value           float64
+	detail          string  // in a ratio, locksidecar's figure; otherwise shown after the value
+	baseline        string  // "name: figure"
+	highest, lowest float64 // the acceptable values; 0 means no target
+	higherIsBetter  bool
+	section         *section // nil means the benchmark's section
 }
 
-func (f result) String() string {
-	if f.detail != "" {
-		f.detail = " (" + f.detail + ")"
-	}
-	value := strings.TrimSuffix(fmt.Sprintf("%.2f", f.value), ".00")
-	return fmt.Sprintf("| %s | %s %s%s | %s |\n", f.name, value, f.unit, f.detail, f.baseline)
+// isRatio reports whether the value is locksidecar's figure divided by the baseline's.
+func (f result) isRatio() bool { return f.unit == "×" && f.baseline != "" }
+
+// in puts the row into another section than the other rows of its benchmark.
+func (f result) in(s *section) result {
+	f.section = s
+	return f
 }
+
+func (f result) String() string { return tableLine(f.cells()) }
+
+// cells returns the row's text for each of the columns.
+func (f result) cells() []string {
+	if f.isRatio() {
+		return []string{f.name, f.detail, f.baseline, f.ratioText()}
+	}
+
+	figure := twoDecimals(f.value) + " " + f.unit
+	if f.detail != "" {
+		figure += " (" + f.detail + ")"
+	}
+	return []string{f.name, figure, f.baseline, ""}
+}
+
+// ratioText says whether locksidecar is better or worse than a peer, because a bare ratio of
+// 0.5 is good for a latency and bad for a throughput. Where locksidecar is compared with itself,
+// for example under a tenth of the load, neither side is better.
+func (f result) ratioText() string {
+	if f.section == nil || f.section.page != comparisonsPage || !(f.value > 0) {
+		return twoDecimals(f.value) + " ×"
+	}
+
+	factor := twoDecimals(max(f.value, 1/f.value))
+	switch {
+	case factor == "1":
+		return "equal"
+	case (f.value > 1) == f.higherIsBetter:
+		return factor + " × better"
+	default:
+		return factor + " × worse"
+	}
+}
+
+func twoDecimals(v float64) string { return strings.TrimSuffix(fmt.Sprintf("%.2f", v), ".00") }
 
 // comparison holds the measurements of locksidecar and a baseline, one per round.
 type comparison struct{ subject, baseline []float64 }
@@ -57,8 +103,22 @@ func (p comparison) result(name, baseline string, format func(float64) string) r
 	return result{name: name, unit: "×", value: p.ratio(), detail: format(median(p.subject)), baseline: baseline + ": " + format(median(p.baseline))}
 }
 
-func seconds(v float64) string   { return time.Duration(v * 1e9).Round(time.Microsecond).String() }
-func rate(v float64) string      { return fmt.Sprintf("%.0f/s", v) }
+// throughputResult is the result of a comparison of cycles per second.
+func (p comparison) throughputResult(name, baseline string) result {
+	row := p.result(name, baseline, func(v float64) string { return fmt.Sprintf("%.0f/s", v) })
+	row.higherIsBetter = true
+	return row
+}
+
+// seconds formats every time in milliseconds, so that both sides of a row have the same unit.
+func seconds(v float64) string {
+	ms := 1e3 * v
+	if ms >= 100 {
+		return fmt.Sprintf("%.0f ms", ms)
+	}
+	return fmt.Sprintf("%.3g ms", ms)
+}
+
 func kilobytes(v float64) string { return fmt.Sprintf("%.1f kB", v/1e3) }
 
 // median returns the middle value, or the mean of the two middle values.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -74,30 +75,34 @@ func (f result) verdict() verdict {
 		bounds = append(bounds, fmt.Sprintf("at most %g", f.highest))
 	}
 
-	unit := f.unit
-	if peer, _, ok := strings.Cut(f.baseline, ": "); ok && unit == "×" {
-		unit += " " + peer
+	figures := fmt.Sprintf("%.4g %s", f.value, f.unit)
+	if f.isRatio() {
+		baseline, figure, _ := strings.Cut(f.baseline, ": ")
+		figures = fmt.Sprintf("%s against %s (%s), ratio %.4g", f.detail, figure, baseline, f.value)
 	}
-	return verdict{outcome, fmt.Sprintf("%s: %.4g %s, target %s", f.name, f.value, unit, strings.Join(bounds, " and "))}
+	return verdict{outcome, fmt.Sprintf("%s: %s, target %s", f.name, figures, strings.Join(bounds, " and "))}
 }
 
 // printVerdicts logs all verdicts, and lists those other than met below the table.
-func printVerdicts(verdicts []verdict, page, log io.Writer) {
+func printVerdicts(verdicts []verdict, table, log io.Writer) {
 	if len(verdicts) == 0 {
 		return
 	}
 
-	var misses []string
 	fmt.Fprint(log, "\nTargets:\n")
 	for _, v := range verdicts {
 		fmt.Fprintln(log, v)
+	}
+	fmt.Fprint(table, missedTargets(verdicts))
+}
+
+// missedTargets returns a Markdown section with the verdicts other than met.
+func missedTargets(verdicts []verdict) string {
+	var misses strings.Builder
+	for _, v := range verdicts {
 		if v.outcome != met {
-			misses = append(misses, fmt.Sprintf("- %s (%s)\n", v.subject, strings.ToLower(v.outcome)))
+			fmt.Fprintf(&misses, "- %s (%s)\n", v.subject, strings.ToLower(v.outcome))
 		}
 	}
-
-	if len(misses) == 0 {
-		misses = []string{"None.\n"}
-	}
-	fmt.Fprint(page, "\n## Missed targets\n\n", strings.Join(misses, ""))
+	return "\n## Missed targets\n\n" + cmp.Or(misses.String(), "None.\n")
 }

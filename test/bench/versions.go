@@ -36,9 +36,9 @@ func (r *runner) compareVersions(store, redisAddrs string, settings ...string) (
 		{"32 workers on one key", func(s []*process) []worker { return r.contendingWorkers(s, "contest", 32) }},
 	} {
 		p := r.compare(rounds, r.rateOf(load.workers(subject)), r.rateOf(load.workers(baseline)))
-		row := p.result(store+" throughput, "+load.name, "baseline", rate)
+		row := p.throughputResult(store+" throughput, "+load.name, "baseline")
 		low, high := medianInterval(p.ratios())
-		row.detail += fmt.Sprintf("; %.2f to %.2f ×", low, high)
+		row.detail += fmt.Sprintf(" (ratio %.2f to %.2f)", low, high)
 		results = append(results, row)
 	}
 	return results

@@ -79,7 +79,7 @@ func zooKeeper(r *runner) []result {
 	const baseline = "InterProcessMutex behind HTTP"
 	return []result{
 		one.result("ZooKeeper, bound cycle, p50", baseline, seconds).atMost(maxCuratorCycle),
-		handover.result(fmt.Sprintf("ZooKeeper, handover among %d workers, p50", workers), baseline, seconds).atMost(maxCuratorHandover),
+		handover.result(fmt.Sprintf("ZooKeeper, handover among %d workers, p50", workers), baseline, seconds).atMost(maxCuratorHandover).in(sharedKey),
 		memory,
 	}
 }
