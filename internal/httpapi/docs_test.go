@@ -124,12 +124,14 @@ func documentedPath(pattern string) string {
 	return strings.Replace(pattern, "*", "{key}", 1)
 }
 
-// referenceSection returns the text of docs/api.md from the given line to the next heading.
+// referenceSection returns the text of docs/api.md or docs/client-api.md from the given line to
+// the next heading.
 func referenceSection(t *testing.T, line string) string {
 	t.Helper()
-	_, rest, found := strings.Cut(readFile(t, docsDir+"api.md"), "\n"+line+"\n")
+	pages := readFile(t, docsDir+"api.md") + readFile(t, docsDir+"client-api.md")
+	_, rest, found := strings.Cut(pages, "\n"+line+"\n")
 	if !found {
-		t.Fatalf("docs/api.md has no line %q", line)
+		t.Fatalf("neither docs/api.md nor docs/client-api.md has the line %q", line)
 	}
 
 	section, _, _ := strings.Cut(rest, "\n#")
@@ -139,7 +141,7 @@ func referenceSection(t *testing.T, line string) string {
 // tableRow matches a table row whose first cell is one name in backticks.
 var tableRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\|")
 
-// wantTableRows checks that the tables in a section of docs/api.md list exactly these names.
+// wantTableRows checks that the tables in a section of the reference list exactly these names.
 func wantTableRows[T ~string](t *testing.T, section string, names []T) {
 	t.Helper()
 	var got []T
@@ -149,7 +151,7 @@ func wantTableRows[T ~string](t *testing.T, section string, names []T) {
 	slices.Sort(got)
 
 	if want := slices.Sorted(slices.Values(names)); !slices.Equal(got, want) {
-		t.Errorf("docs/api.md, rows after %s = %q, want %q", section, got, want)
+		t.Errorf("rows of the API reference after %s = %q, want %q", section, got, want)
 	}
 }
 

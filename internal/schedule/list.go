@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// listConcurrency leaves most of a store's connections to renewals.
+	// listConcurrency leaves most of a store's connections to renewals. A schedule costs about seven reads.
 	listConcurrency = 2
 
 	// listTime is how long a listing begins to read further schedules.

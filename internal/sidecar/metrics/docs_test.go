@@ -13,7 +13,7 @@ const docsIntro = `<!-- Generated from internal/sidecar/metrics by make generate
 # Metrics
 
 The sidecar serves Prometheus metrics at /metrics on the admin port (LOCKSIDECAR_ADMIN_LISTEN, by default :5626).
-All counters exist from the start, so rate() and increase() see the first event. [Operations](operate/operations.md#alerts) lists the alerts.
+All counters exist from the start, so rate() and increase() see the first event. [Alerts](operate/alerts.md) has the chart's alerts.
 
 | Metric | Type | Labels | Description |
 |---|---|---|---|
