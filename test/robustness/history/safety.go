@@ -208,7 +208,8 @@ func checkBreak(h History) (found []Violation) {
 }
 
 // checkCrashes finds panics, unexpected exits, and responses that no valid
-// request may get.
+// request may get. The exception is caller_gone after a half-close, because the sidecar treats
+// a half-close as a disconnect.
 func checkCrashes(h History) (found []Violation) {
 	for _, crash := range h.Crashes {
 		found = append(found, Violation{Message: crash})
