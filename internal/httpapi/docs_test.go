@@ -47,7 +47,10 @@ func problemRows() string {
 			sentence := strings.ToUpper(detail[:1]) + detail[1:] + ". "
 			advice = strings.TrimSpace(sentence + advice)
 		}
-		fmt.Fprintf(&rows, "| %s`%s` | %d | %s | %s |\n", anchor, kind.code, kind.status, kind.title, advice)
+		if strings.ReplaceAll(kind.title, " ", "_") != kind.code { // otherwise the title adds nothing
+			advice = strings.ToUpper(kind.title[:1]) + kind.title[1:] + ". " + advice
+		}
+		fmt.Fprintf(&rows, "| %s`%s` | %d | %s |\n", anchor, kind.code, kind.status, advice)
 	}
 	return rows.String()
 }
