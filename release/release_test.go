@@ -22,6 +22,11 @@ import (
 	"github.com/locksidecar/locksidecar/release/oci"
 )
 
+// make test-release runs make release and tools/publish in a new clone, against a registry on
+// loopback and a bare git repository. It breaks each publishing step once, and then completes the
+// release from a second clone. From what was published, it verifies the checksums, runs the image,
+// installs the chart on an API server, and installs the binary and each client.
+
 func run(t *testing.T, command string, args ...string) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), command, args...).CombinedOutput()

@@ -12,7 +12,11 @@
 //     sidecar, and kernels without pidfds.
 //
 // Rule 2 alone is not enough. A restarted script that exits when it finds its lock taken is
-// often gone before its hook runs, at every restart.
+// often gone before its hook runs, at every restart. Nor may the hook release every
+// lock, because the container's command may already have acquired one.
+//
+// Other signs of an exit are not used. The API server needs permissions, and lags. Probes stop
+// when the kubelet does. The death of a helper process does not prove the container's.
 //
 // The rules assume that a container restarts only after its previous run has exited, and that
 // the hook and the sidecar read the same CLOCK_BOOTTIME. They assume nothing about delays: the

@@ -13,6 +13,16 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
+// This is format 3. After the key prefix, etcd has these keys, where KEY is a lock's stored name:
+//
+//	KEY/HOLDER/PROCESS/N           the entry of an exclusive claim
+//	KEY/#limit=L/HOLDER/PROCESS/N  the entry of a claim with the limit L; 1024 for a shared lock
+//	#fence                         the base of all fencing tokens
+//
+// Any other key under KEY/ has the limit 1. An entry contains a [value], with the claim's secret
+// token and the random ID of its sidecar process. Its format field is absent in a minimum hold,
+// and in the entries of older sidecars. Its base is written with the grant, or recordDelay later.
+
 // Slashes are escaped, because an entry of the lock a/b would otherwise also count as
 // an entry of the lock "a".
 var (

@@ -1,5 +1,7 @@
 // Package kubernetes keeps locks in coordination.k8s.io Leases, one per key. It is a backend
 // of package record, and uses net/http because client-go would double the size of the binary.
+// One Lease per claim could not be shared with client-go, and a renewal would change the
+// version that orders the queue.
 //
 // A Lease does not expire on the server. A grant ends when a process has seen it unchanged
 // for its TTL, or when both the nodes' and the API servers' clocks are more than [Margin] past

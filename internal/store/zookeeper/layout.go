@@ -19,6 +19,10 @@ const buckets = 256
 //	  keys-PREFIX/3f/KEY/DIGEST  the seal: the first 12 bytes of the record's SHA-256
 //	  keys-PREFIX/3f/KEY/to-ID   a signal for one process; exists only within a transaction
 //
+// A record has the lock's holders, queue and last fencing token, as JSON with the format version
+// "v":1. Every read and write of a lock also writes the root, whose mtime is then the leader's
+// clock. No znode is ephemeral. PREFIX and KEY are percent-encoded, and hashes are hexadecimal.
+//
 // A znode's version starts from 0 again after a deletion, so it cannot decide a swap. Each write
 // therefore also replaces the seal, in one transaction.
 type layout struct {

@@ -1,5 +1,8 @@
 package io.github.locksidecar;
 
+// The client cannot reject work that returns a future, because an overload for it would make
+// lambdas such as lock -> send(invoice) ambiguous.
+
 /**
  * Code that runs under a lock.
  *
