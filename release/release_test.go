@@ -26,6 +26,14 @@ import (
 // loopback and a bare git repository. It breaks each publishing step once, and then completes the
 // release from a second clone. From what was published, it verifies the checksums, runs the image,
 // installs the chart on an API server, and installs the binary and each client.
+//
+// Only GitHub can run these parts:
+//
+//   - The workflows on its runners. make lint-workflows checks them with actionlint.
+//   - The permissions of the job's token, and the visibility of the packages.
+//   - The gh commands that create the release. The rehearsal replaces gh with a script.
+//   - The jobs pypi and npm.
+//   - Downloads through Go's module proxy. The rehearsal fetches the modules with git.
 
 func run(t *testing.T, command string, args ...string) string {
 	t.Helper()

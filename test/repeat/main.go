@@ -1,5 +1,7 @@
 // Repeat finds flaky tests. It runs the tests of some packages many times beside a CPU load, and
-// lists each failure with its rate. Run it with make test-repeat.
+// lists each failure with its rate. Run it with make test-repeat, where PACKAGES lists
+// directories, and -p in FLAGS is the number of runs at a time. The load is one busy loop per
+// core, and the output of each failure is kept in bin/repeat-logs.
 //
 // Unlike go test -count, it gives each run a process and an order of its own. A crash therefore
 // counts as one failure, and runs that mostly wait can overlap.

@@ -1,7 +1,8 @@
 {{/*
 Renders two bindings and the start of a policy, up to the shared variables. The
 caller appends more variables and the validations. .actions applies to pods.
-Workloads only get warnings, as with Pod Security Admission.
+Workloads only get warnings, as with Pod Security Admission. A move to another store
+is never denied, because a policy cannot see whether old pods are still running.
 
 The match rules spell out the API server's defaults. Otherwise kubectl apply
 would report a change every time.
