@@ -12,7 +12,7 @@ import (
 )
 
 const scheduleHelp = `Run CMD once for each tick of a cron expression, however many replicas run this
-command. It replaces cron in a container. docs/guides/schedule.md is the guide.
+command. It replaces cron in a container. docs/guides/container.md is the guide.
 
 EXPRESSION has five fields, or is a name such as @daily or '@every 5m'. It is in
 UTC unless it starts with CRON_TZ=ZONE, even if TZ is set. docs/expressions.md

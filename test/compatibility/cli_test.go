@@ -38,7 +38,7 @@ func TestCommandsAndFlags(t *testing.T) {
 	})
 }
 
-// hiddenFlags still work, but the help of the current version does not show them.
+// hiddenFlags still work, but the help of some versions does not show them.
 var hiddenFlags = map[string][]string{
 	"exec": {"--every", "--once", "--min-hold", "--free-on-failure"},
 	"lock": {"--min-hold"},
