@@ -1,9 +1,11 @@
 package troubleshooting
 
 import (
+	"fmt"
 	"net/http"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
+	"github.com/locksidecar/locksidecar/internal/testutil/servertest"
 )
 
 func init() {
@@ -37,6 +39,7 @@ func waitForStore(s *site) {
 }
 
 func waitForSidecar(s *site) {
-	s.startPod("web-0").Kill()
+	// Another process could take an ephemeral port after the kill, and respond.
+	s.startPod("web-0", fmt.Sprint("LISTEN=127.0.0.1:", servertest.FreePort())).Kill()
 	s.follow()
 }
