@@ -31,7 +31,7 @@ func (s *scenario) startSentinels() sentinels {
 		pod := s.redisPod(fmt.Sprintf("sentinel-%d", n))
 		c := &pod.Spec.Containers[0]
 		c.Command = []string{"/bin/sh", "-c", fmt.Sprintf(`printf '%%s\n' 'port 26379' 'protected-mode no' 'dir /data' \
-	'sentinel monitor main %s 6379 2' 'sentinel down-after-milliseconds main 1000' 'sentinel failover-timeout main 5000' >/data/sentinel.conf
+	'sentinel monitor main %s 6379 2' 'sentinel down-after-milliseconds main 1500' 'sentinel failover-timeout main 5000' >/data/sentinel.conf
 exec redis-server /data/sentinel.conf --sentinel`, out.master)}
 		c.Args = nil
 		c.ReadinessProbe.TCPSocket.Port = intstr.FromInt32(26379)

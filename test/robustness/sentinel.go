@@ -66,7 +66,7 @@ func failOverSentinel(b *testbed, s step) {
 }
 
 func (b *testbed) awaitPromotion(old *redistest.Server) *redistest.Server {
-	b.sentinel.SetDownAfter(1500 * time.Millisecond)
+	b.sentinel.SetDownAfter(redistest.ShortDownAfter)
 	defer b.sentinel.SetDownAfter(time.Minute)
 	return b.sentinel.AwaitMaster(old)
 }
