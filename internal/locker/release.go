@@ -159,7 +159,7 @@ func (t *table) releaseLostLocked(c *claim, options ReleaseOptions, now clock.In
 		r.cancelsMinHold = true
 		t.markDirtyLocked(c)
 		if c.state == stateExpiring {
-			r.notBefore = c.ValidUntil
+			r.notBefore = c.releasableAt()
 			t.scheduleReleaseLocked(c, now)
 		}
 	}

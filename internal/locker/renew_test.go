@@ -88,7 +88,7 @@ func TestLostLockIsReleasedOnlyAfterItsValidity(t *testing.T) {
 			locker.CauseGone:  store.ErrGone,
 			locker.CauseTaken: store.ErrTaken,
 		} {
-			grant := s.acquire("k")
+			grant := s.acquire("k", bound)
 			s.link.InjectOnce("renew", storetest.Fail(response))
 			e.advance(10500 * time.Millisecond)
 			s.wantLost(grant, cause)
