@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"crypto/fips140"
 	"embed"
 	"strings"
 
@@ -34,7 +35,13 @@ type script struct {
 func loadScript(name string) *script {
 	// The first line identifies the script in SLOWLOG and MONITOR.
 	source := "-- " + name + ":\n" + prelude + readLua(name)
-	return &script{source: source, sha: goredis.NewScript(source).Hash()}
+	s := &script{source: source}
+
+	// Redis names a script by its SHA-1, which protects nothing. With GODEBUG=fips140=only, SHA-1
+	// would panic here, at the start of every command. The hook and exec inherit that variable
+	// from the application.
+	fips140.WithoutEnforcement(func() { s.sha = goredis.NewScript(source).Hash() })
+	return s
 }
 
 func (s *script) withDeadline() *script {
