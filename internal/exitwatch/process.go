@@ -87,7 +87,18 @@ func (p *pidfd) close() {
 	}
 }
 
+// readable polls twice. Since Linux 6.15, one poll may report an exit at the instant when a
+// thread other than the main one calls exec. After a real exit, every poll reports it.
 func readable(fd uintptr) bool {
+	for range 2 {
+		if !pollOnce(fd) {
+			return false
+		}
+	}
+	return true
+}
+
+func pollOnce(fd uintptr) bool {
 	request := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 	for {
 		_, err := unix.Poll(request, 0)
