@@ -17,6 +17,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/servertest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
@@ -123,7 +124,60 @@ func TestLockIsReleasedWhenItsContainerExits(t *testing.T) {
 	}
 }
 
-// The restarted command gets its old lock confirmed before the hook runs.
+// A script that fails right after its POST would otherwise exit before its hook, at every restart.
+func TestPostWaitsForTheHookOfEachRun(t *testing.T) {
+	t.Parallel()
+	p, rival := startWatchingPods(t, "MAX_WAITERS=1")
+	for range 3 {
+		c := p.startContainer(t)
+
+		// The refusal of one request shows that the other is waiting.
+		responses := make(chan response, 2)
+		for range 2 {
+			go func() { responses <- p.request("POST report?wait=1m") }()
+		}
+		if first := <-responses; !first.Is(429, "too_many_waiters") {
+			t.Fatalf("before the hook, a POST got %s, want one to wait and one to exceed the limit", first)
+		}
+
+		c.runHook()
+		held := <-responses
+		verify.Equal(t, "status after the hook", held.Status, 201)
+
+		c.Kill()
+		next := rival.want(201, "", "POST report?wait=1m")
+		wantNext(t, next, held)
+		rival.release("report", next)
+	}
+}
+
+// Whether the sidecar first notices the exit or the closed connection, the wait must end.
+func TestExitEndsTheWaitsOfItsContainer(t *testing.T) {
+	t.Parallel()
+	p, rival := startWatchingPods(t)
+	c := p.startContainer(t).runHook()
+	p.want(201, "", "POST report")
+	waiter := p.wait("report")
+
+	c.Kill()
+	if got := <-waiter; !got.Is(400, "caller_gone") || !strings.Contains(got.Body, "container") {
+		t.Fatalf("the waiter got %s, want caller_gone with the container as the cause", got)
+	}
+	rival.want(201, "", "POST report?wait=1m")
+}
+
+func TestSIGTERMLeavesTheLockOfARunningContainer(t *testing.T) {
+	t.Parallel()
+	p, rival := startWatchingPods(t, "SHUTDOWN_MODE=guarded")
+	p.startContainer(t).runHook()
+	p.want(201, "", "POST report?ttl=5m")
+
+	p.Signal(syscall.SIGTERM)
+	p.WantExit(0, `"dropped":0`, `"left_to_expire":1`)
+	rival.want(409, "held", "POST report")
+}
+
+// The hook is later than the sidecar waits for it, and the command gets its old lock confirmed first.
 func TestLateHookKeepsTheLocksOfItsContainer(t *testing.T) {
 	t.Parallel()
 	p, rival := startWatchingPods(t)
@@ -221,6 +275,45 @@ func TestRestartedSidecarWarnsUntilTheNextHook(t *testing.T) {
 
 	second.startContainer(t).runHook()
 	second.want(201, "", "POST report")
+}
+
+// The sidecar cannot know whether the container used a recovered lock before the sidecar's start.
+func TestRestartOfTheContainerFreesALockThatWasRecoveredAfterItsStart(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t)
+	settings := []string{releaseOnExit, "STATE_DIR=" + t.TempDir(), fmt.Sprint("LISTEN=127.0.0.1:", servertest.FreePort())}
+	first := startOnRedis(t, r, settings...)
+	dead := first.startContainer(t).runHook()
+	first.want(201, "", "POST report?ttl=5m")
+	first.want(200, "", "GET report")
+	first.Kill()
+	dead.Kill()
+
+	waiting := first.startContainer(t)
+	second := startOnRedis(t, r, settings...)
+	verify.Contains(t, "the warning", second.Await("no container is watched"), "restart the container")
+	waiting.runHook()
+	verify.Contains(t, "the warning after the hook", second.Await("keeping locks"), "restart the container")
+	second.want(409, "held", "POST report")
+
+	waiting.Kill()
+	second.startContainer(t).runHook()
+	second.want(201, "", "POST report")
+}
+
+// The hook and exec inherit an environment that was written for the application.
+func TestCommandsAcceptTheApplicationsEnvironment(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t)
+	for _, variable := range []string{"GODEBUG=fips140=only", "LOCKSIDECAR_URL=${LOCKSIDECAR_URL#http://}"} {
+		p := startOnRedis(t, r, releaseOnExit)
+		p.cli().shell(0, variable+" locksidecar exec report -- echo worked", "worked")
+		commander{t: t, env: []string{"REDIS_ADDRS=" + r.Addr()}}.shell(0, variable+" locksidecar exec --direct report -- echo worked", "worked")
+
+		// Outside a container, the sidecar receives the hook's message and rejects it.
+		p.cli().shell(0, variable+" locksidecar release-on-exit")
+		p.Await("shareProcessNamespace")
+	}
 }
 
 func TestHookUsesTheAPIToken(t *testing.T) {

@@ -7,16 +7,19 @@
 //  1. At the exit, it releases all unbound locks. The message has a pidfd of the container's
 //     process 1. The kernel makes that descriptor readable only after it has killed and
 //     reaped every other process of the PID namespace.
-//  2. At the next start, it releases the unbound locks that no response has confirmed since
-//     process 1 started. This covers a run that exited before its hook, a restart of the
-//     sidecar, and kernels without pidfds.
+//  2. At the next start, it releases the unbound locks that no response has reported as held
+//     since process 1 started. This covers a restart of the sidecar, a hook that has failed,
+//     and kernels without pidfds. The hook may not release every lock, because the
+//     container's command may already have acquired one.
 //
-// Rule 2 alone is not enough. A restarted script that exits when it finds its lock taken is
-// often gone before its hook runs, at every restart. Nor may the hook release every
-// lock, because the container's command may already have acquired one.
+// Both rules need a hook, and a script that fails at once would be gone before its hook runs.
+// The Watcher therefore tells the locker when a hook is expected, and the locker delays requests
+// until then. It also tells the locker while the container runs, so that a shutdown does not
+// release its locks early.
 //
 // Other signs of an exit are not used. The API server needs permissions, and lags. Probes stop
-// when the kubelet does. The death of a helper process does not prove the container's.
+// when the kubelet does. The death of a helper process does not prove the container's. A request's
+// cgroup can identify its container on cgroup v2, but does not replace the hook or rule 2.
 //
 // The rules assume that a container restarts only after its previous run has exited, and that
 // the hook and the sidecar read the same CLOCK_BOOTTIME. They assume nothing about delays: the
@@ -28,25 +31,27 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/locksidecar/locksidecar/internal/base/clock"
+	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
-
-// hookDelay is how long a container may hold a lock before a missing hook is reported. The
-// command can acquire a lock before the hook has run, and a short TTL is renewed within a second.
-const hookDelay = 3 * time.Second
 
 // maxLoggedKeys limits the keys in one log line.
 const maxLoggedKeys = 10
 
 var errSeveralContainers = errors.New("two running containers have the hook, so the sidecar cannot tell whose locks to release; leave the hook in one container, and recreate the pod")
 
+// Locks is the part of [locker.Locker] that a Watcher uses.
+type Locks interface {
+	ContainerExited() (released []store.Key)
+	ContainerStarted(at clock.Instant) (released, kept []store.Key)
+	SetContainerState(state locker.ContainerState)
+}
+
 // Config configures a Watcher. All fields are required unless stated otherwise.
 type Config struct {
-	// Release is the locker's ReleaseUnbound.
-	Release func(unconfirmedSince clock.Instant) (released, kept []store.Key)
+	Locks Locks
 
 	// Token returns the current API token. Nil disables authentication.
 	Token func() (string, error)
@@ -77,8 +82,10 @@ type container struct {
 	noProcess string // why process is nil
 }
 
-// New returns a Watcher. Call Serve to start it.
+// New returns a Watcher, and makes the locker expect a hook. Call Serve to start it.
 func New(cfg Config) *Watcher {
+	cfg.Locks.SetContainerState(locker.ContainerExpected)
+
 	w := &Watcher{cfg: cfg}
 	w.warningDue.Store(true)
 	return w
@@ -87,8 +94,8 @@ func New(cfg Config) *Watcher {
 // Check releases the locks of the watched container if that has exited.
 //
 // It must precede every request. A sidecar that was paused can read a request of the restarted
-// container before it notices the exit. It would confirm a lock to that container, and then
-// release it.
+// container before it notices the exit. It would report a lock as held to that container, and
+// then release it.
 func (w *Watcher) Check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -101,14 +108,18 @@ func (w *Watcher) checkLocked() {
 		return
 	}
 
-	w.release(clock.Never, "the container has exited")
+	w.logRelease(w.cfg.Locks.ContainerExited(), "the container has exited")
 	w.unwatchLocked()
 }
 
 // Renewing reports an automatic renewal of an unbound lock. It does not block.
-func (w *Watcher) Renewing(key store.Key, heldFor time.Duration) {
-	if heldFor >= hookDelay && w.warningDue.CompareAndSwap(true, false) {
-		w.cfg.Log.Warn("release-on-exit: renewing an unbound lock, but no container is watched; check the postStart hook", "key", key)
+//
+// A new lock has waited for the hook, so a missing hook is overdue by now. A recovered lock may
+// belong to a run that has exited. Only a run that starts after the recovery releases it.
+func (w *Watcher) Renewing(key store.Key) {
+	if w.warningDue.CompareAndSwap(true, false) {
+		w.cfg.Log.Warn("release-on-exit: renewing an unbound lock, but no container is watched; "+
+			"check the postStart hook, or restart the container if it cannot get this lock", "key", key)
 	}
 }
 
@@ -133,19 +144,22 @@ func (w *Watcher) announce(c *container) error {
 		// locks, even if its own latest hook has not run yet.
 		w.disabled = true
 		w.unwatchLocked()
+		w.cfg.Locks.SetContainerState(locker.ContainerUnknown)
 		return errSeveralContainers
 	}
 
 	if c.started > w.latestStart {
 		w.latestStart = c.started
-		w.release(c.started, "the container has restarted")
+		w.releaseOlderLocks(c.started)
 	}
 
 	switch {
 	case c.process == nil:
 		w.cfg.Log.Warn("release-on-exit: cannot watch the container; its locks are released only when it restarts", "err", c.noProcess)
+		w.cfg.Locks.SetContainerState(locker.ContainerUnknown)
 	case c.process.exited():
 		// Its next run may already have acquired locks, so rule 1 must not apply.
+		w.cfg.Locks.SetContainerState(locker.ContainerExpected)
 	default:
 		w.watchLocked(c)
 	}
@@ -155,6 +169,7 @@ func (w *Watcher) announce(c *container) error {
 func (w *Watcher) watchLocked(c *container) {
 	w.watched = c
 	w.warningDue.Store(false)
+	w.cfg.Locks.SetContainerState(locker.ContainerRunning)
 	w.cfg.Log.Info("release-on-exit: watching a container")
 
 	go func() {
@@ -180,13 +195,20 @@ func (w *Watcher) stop() {
 	w.warningDue.Store(false)
 }
 
-func (w *Watcher) release(unconfirmedSince clock.Instant, reason string) {
-	released, kept := w.cfg.Release(unconfirmedSince)
+// releaseOlderLocks applies rule 2. The sidecar cannot tell a first start from a restart, so the
+// locks may be those of an init container.
+func (w *Watcher) releaseOlderLocks(started clock.Instant) {
+	released, kept := w.cfg.Locks.ContainerStarted(started)
+	w.logRelease(released, "they were acquired before the container started")
+	if len(kept) > 0 {
+		w.cfg.Log.Warn("release-on-exit: keeping locks of an earlier run or an init container, because the container may use them; "+
+			"restart the container if it cannot get one of them", "locks", len(kept), "keys", firstKeys(kept))
+	}
+}
+
+func (w *Watcher) logRelease(released []store.Key, reason string) {
 	if len(released) > 0 {
 		w.cfg.Log.Info("release-on-exit: releasing unbound locks", "reason", reason, "locks", len(released), "keys", firstKeys(released))
-	}
-	if len(kept) > 0 {
-		w.cfg.Log.Warn("release-on-exit: keeping locks of an earlier run, because the restarted container may use them", "locks", len(kept), "keys", firstKeys(kept))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/locksidecar/locksidecar/internal/api"
+	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -93,6 +94,8 @@ type input struct {
 	allowed []string
 	params  map[string]json.Token // a string, or from a JSON body also a json.Number or bool
 	err     error
+
+	receivedAt clock.Instant // set by execute
 }
 
 // emptyJSON matches the bodies that clients send for "no data", such as Laravel's [] and

@@ -11,19 +11,23 @@ import (
 // Acquire acquires a lock, waiting in its queue for at most r.Wait. It retries
 // requests with an unknown outcome for one more store timeout. If r.Owner already
 // holds the lock, Acquire returns that grant, and repeated is true. If it is still
-// acquiring the lock, Acquire first waits briefly for that request to end.
+// acquiring the lock, Acquire first waits briefly for that request to end. Before all of
+// that, it may wait for a container's hook; see hook.go.
 //
 // After a success the caller must call Disconnected exactly once, when the client's
 // connection ends. Status.ID is 0 if that connection does not affect the lock.
 //
 // The errors are *HeldError, *MismatchError, store.ErrKeyConflict, ErrOwnerBusy,
 // ErrTooManyLocks, ErrTooManyWaiters, ErrShuttingDown, ErrDraining, ErrNotRecorded,
-// ErrAcquireUnresolved, ErrCallerGone (ctx is done), store.ErrLimitUnsupported,
-// and a *store.Error for which store.IsCertain is true. After an error, whatever the
-// store may have granted is released.
+// ErrAcquireUnresolved, ErrCallerGone (ctx is done), ErrContainerExited,
+// store.ErrLimitUnsupported, and a *store.Error for which store.IsCertain is true. After
+// an error, whatever the store may have granted is released.
 func (l *Locker) Acquire(ctx context.Context, r Request) (status Status, repeated bool, err error) {
 	if r.Once && l.cfg.OnRunID != nil {
 		l.cfg.OnRunID()
+	}
+	if r.ReceivedAt == 0 {
+		r.ReceivedAt = l.cfg.Now()
 	}
 
 	start := time.Now()
@@ -127,6 +131,8 @@ func (t *table) commitAcquire(c *claim, status *Status) error {
 	newer := func(holder *claim) bool { return holder.Fence > c.Fence && holder.excludes(c) }
 
 	switch {
+	case t.fromExitedContainerLocked(&c.Request):
+		return ErrContainerExited
 	case !c.hasValidGrant(now):
 		return ErrAcquireUnresolved
 	case find(t.keys[c.Key].holders, newer) != nil:

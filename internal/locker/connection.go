@@ -78,7 +78,7 @@ func (t *table) acknowledgeLocked(key store.Key, h Handle, now clock.Instant) (*
 	}
 
 	c.held.acknowledged = true
-	c.held.confirmedAt = now
+	c.held.reportedHeldAt = now
 	t.markDeliveredLocked(c)
 	return c, nil
 }
@@ -90,7 +90,7 @@ func (t *table) acknowledgeAll() []Entry {
 	now := t.cfg.Now()
 	for _, c := range t.syncAllLocked(now) {
 		c.held.acknowledged = true
-		c.held.confirmedAt = now
+		c.held.reportedHeldAt = now
 	}
 	return t.listLocked(now)
 }
@@ -179,7 +179,7 @@ func (t *table) lastConnectionClosedLocked(c *claim, now clock.Instant) {
 		t.setRenewLocked(c, false)
 
 	case c.Bound:
-		t.releaseHeldLocked(c, ReleaseUnbound, now)
+		t.releaseHeldLocked(c, ReleaseClientGone, now)
 		t.scheduleReleaseLocked(c, now)
 
 	case !c.held.acknowledged && c.Renew && c.MaxHold == 0:

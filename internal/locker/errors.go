@@ -22,6 +22,9 @@ var (
 	ErrDraining       = errors.New("the sidecar is draining")
 	ErrCallerGone     = errors.New("the client disconnected")
 
+	// ErrContainerExited ends the requests of a container that has exited; see ContainerExited.
+	ErrContainerExited = fmt.Errorf("%w: its container has exited", ErrCallerGone)
+
 	// ErrReleaseBacklog means that too many releases are waiting for the store.
 	ErrReleaseBacklog = fmt.Errorf("%w: their releases are pending", ErrTooManyLocks)
 

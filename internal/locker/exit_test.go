@@ -10,17 +10,27 @@ import (
 	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-func (s *sidecar) wantReleased(since clock.Instant, want ...store.Key) {
+func (s *sidecar) wantReleasedAtStart(at clock.Instant, want ...store.Key) {
 	s.env.t.Helper()
-	if got, _ := s.ReleaseUnbound(since); !slices.Equal(got, want) {
-		s.env.t.Errorf("ReleaseUnbound() = %q, want %q", got, want)
+	if got, _ := s.ContainerStarted(at); !slices.Equal(got, want) {
+		s.env.t.Errorf("ContainerStarted() = %q, want %q", got, want)
 	}
 	s.env.advance(time.Millisecond)
 }
 
-func TestReleaseUnboundSelectsRenewedUnboundLocks(t *testing.T) {
+func (s *sidecar) wantReleasedAtExit(want ...store.Key) {
+	s.env.t.Helper()
+	if got := s.ContainerExited(); !slices.Equal(got, want) {
+		s.env.t.Errorf("ContainerExited() = %q, want %q", got, want)
+	}
+	s.env.advance(time.Millisecond)
+}
+
+func TestExitReleasesRenewedUnboundLocks(t *testing.T) {
 	simulate(t, func(e *env, s, other *sidecar) {
 		s.acquireAndClose("bare")
 		s.acquire("connected")
@@ -32,7 +42,7 @@ func TestReleaseUnboundSelectsRenewedUnboundLocks(t *testing.T) {
 		kept := []locker.Status{s.acquire("bound", bound), s.acquireAndClose("timed", noRenew), other.acquireAndClose("elsewhere")}
 		waiter := other.enqueue("bare")
 
-		s.wantReleased(clock.Never, "bare", "connected", "limited", "minimum", "owned", "permit", "read")
+		s.wantReleasedAtExit("bare", "connected", "limited", "minimum", "owned", "permit", "read")
 
 		waiter.wantGrantedWithin(10 * time.Millisecond)
 		for _, key := range []store.Key{"connected", "limited", "owned", "permit", "read"} {
@@ -52,7 +62,7 @@ func TestReleaseUnboundSelectsRenewedUnboundLocks(t *testing.T) {
 }
 
 // The hook runs beside the container's command, which may be first to ask for its old lock.
-func TestReleaseUnboundKeepsWhatWasConfirmedSince(t *testing.T) {
+func TestStartKeepsWhatWasReportedAsHeldSince(t *testing.T) {
 	for name, tt := range map[string]struct {
 		request func(s *sidecar, grant locker.Status)
 		kept    bool
@@ -79,7 +89,7 @@ func TestReleaseUnboundKeepsWhatWasConfirmedSince(t *testing.T) {
 			tt.request(s, grant)
 			e.advance(time.Second)
 
-			_, older := s.ReleaseUnbound(restarted)
+			_, older := s.ContainerStarted(restarted)
 			wantEqual(e, "the lock is reported as an older one", len(older) == 1, tt.kept && name != "new acquisition")
 			e.advance(time.Millisecond)
 			wantEqual(e, "the lock is kept", e.inspect("k").State == store.LockHeld, tt.kept)
@@ -87,22 +97,22 @@ func TestReleaseUnboundKeepsWhatWasConfirmedSince(t *testing.T) {
 	}
 }
 
-func TestReleaseUnboundAdmitsTheRestartedClient(t *testing.T) {
+func TestStartAdmitsTheRestartedClient(t *testing.T) {
 	simulate(t, func(e *env, s, _ *sidecar) {
 		s.acquireAndClose("k")
 		e.advance(time.Second)
 		restarted := e.now()
 		waiter := s.enqueue("k")
 
-		s.wantReleased(restarted, "k")
+		s.wantReleasedAtStart(restarted, "k")
 		waiter.wantGrantedWithin(10 * time.Millisecond)
-		s.wantReleased(restarted)
+		s.wantReleasedAtStart(restarted)
 		s.wantHeld(waiter.grant)
 	})
 }
 
 // The journal does not say when a client last used a lock.
-func TestRecoveredLockCountsAsConfirmedAtItsRecovery(t *testing.T) {
+func TestRecoveredLockCountsAsReportedAtItsRecovery(t *testing.T) {
 	simulate(t, func(e *env, _, _ *sidecar) {
 		journal := newMemoryJournal()
 		useJournal := func(cfg *locker.Config) { cfg.Journal = journal }
@@ -114,11 +124,11 @@ func TestRecoveredLockCountsAsConfirmedAtItsRecovery(t *testing.T) {
 		first.stop()
 
 		second := e.startSidecar("c", useJournal)
-		released, kept := second.ReleaseUnbound(containerStart)
+		released, kept := second.ContainerStarted(containerStart)
 		wantEqual(e, "released and kept locks", fmt.Sprint(released, kept), "[] [k]")
 		e.advance(time.Millisecond)
 		second.link.Inject(storeDown)
-		second.wantReleased(e.now(), "k")
+		second.wantReleasedAtStart(e.now(), "k")
 		second.stop()
 
 		third := e.startSidecar("c", useJournal)
@@ -128,12 +138,12 @@ func TestRecoveredLockCountsAsConfirmedAtItsRecovery(t *testing.T) {
 	})
 }
 
-func TestReleaseUnboundTellsWatchersFirst(t *testing.T) {
+func TestExitTellsWatchersFirst(t *testing.T) {
 	simulate(t, func(e *env, s, _ *sidecar) {
 		watch, err := s.Watch(s.acquireAndClose("k").ID)
 		e.wantErr(err, nil)
 
-		s.wantReleased(clock.Never, "k")
+		s.wantReleasedAtExit("k")
 		event, err := watch.Next(e.t.Context())
 		e.wantErr(err, nil)
 		wantEqual(e, "event", event.Kind, locker.EventReleased)
@@ -145,15 +155,113 @@ func TestReleaseUnboundTellsWatchersFirst(t *testing.T) {
 	})
 }
 
+// The waiters' connections are still open, because the sidecar has not read their ends yet.
+func TestExitEndsTheContainersWaits(t *testing.T) {
+	simulate(t, func(e *env, s, other *sidecar) {
+		s.acquireAndClose("own")
+		other.acquireAndClose("foreign")
+		dead := []*pendingAcquire{s.enqueue("own"), s.enqueue("foreign")}
+		rival := other.enqueue("own")
+		alive := []*pendingAcquire{s.startAcquire("foreign", wait(time.Hour), bound), s.startAcquire("foreign", wait(time.Hour), noRenew)}
+
+		s.wantReleasedAtExit("own")
+		for _, waiter := range dead {
+			wantEqual(e, "the wait has ended", verify.IsClosed(waiter.done), true)
+			e.wantErr(waiter.result(), locker.ErrContainerExited)
+		}
+		rival.wantGrantedWithin(10 * time.Millisecond)
+
+		e.wantErr(other.release("foreign"), nil)
+		for _, waiter := range alive {
+			waiter.wantGrantedWithin(10 * time.Millisecond)
+			e.wantErr(s.releaseGrant(waiter.grant), nil)
+		}
+	})
+}
+
+func TestExitEndsARequestAtEveryStep(t *testing.T) {
+	// Each function makes the container exit during the request that it returns.
+	for name, arrange := range map[string]func(s *sidecar, exit func()) locker.Request{
+		"before its admission": func(s *sidecar, exit func()) locker.Request {
+			r := request("k", receivedAt(s.env.now()))
+			exit()
+			s.link.Inject(storeDown, "acquire")
+			return r
+		},
+		"while the store grants it": func(s *sidecar, exit func()) locker.Request {
+			s.link.InjectOnce("acquire", storetest.BeforeResponse(exit))
+			return request("k", minHold(time.Hour))
+		},
+		"while its grant is journaled": func(s *sidecar, exit func()) locker.Request {
+			s.link.InjectOnce("acquire", storetest.BeforeResponse(func() {
+				s.journal.beforeWrite = func() {
+					s.journal.beforeWrite = nil
+					exit()
+				}
+			}))
+			return request("k")
+		},
+	} {
+		simulateCase(t, name, func(e *env, _, _ *sidecar) {
+			s := e.startWithJournal()
+			exit := func() {
+				e.suspend(time.Millisecond)
+				changed := s.Changes()
+				go s.ContainerExited() // it needs the journal only after it has changed the table
+				<-changed
+			}
+
+			start := e.now()
+			_, _, err := s.Acquire(e.t.Context(), arrange(s, exit))
+			e.wantErr(err, locker.ErrContainerExited)
+			wantEqual(e, "duration of the request", e.since(start), time.Millisecond)
+			e.advance(time.Millisecond)
+			e.wantFree("k")
+		})
+	}
+}
+
+func TestShutdownReleasesTheContainersLockOnlyAfterItsExit(t *testing.T) {
+	const stillRunning = time.Hour
+	for _, tt := range []struct {
+		mode      locker.ReleaseMode
+		state     locker.ContainerState
+		exitAfter time.Duration
+		freeAfter time.Duration
+		want      locker.Counts // including a lock with renew=false, which is always idle
+	}{
+		{locker.ModeGuarded, locker.ContainerRunning, stillRunning, 30 * time.Second, locker.Counts{Dropped: 1, Left: 1}},
+		{locker.ModeDrop, locker.ContainerRunning, stillRunning, grace, locker.Counts{Dropped: 2}},
+		{locker.ModeGuarded, locker.ContainerRunning, grace / 2, grace / 2, locker.Counts{Dropped: 1, Released: 1}},
+		{locker.ModeDrop, locker.ContainerRunning, grace / 2, grace / 2, locker.Counts{Dropped: 1, Released: 1}},
+		{locker.ModeGuarded, locker.ContainerExpected, stillRunning, 0, locker.Counts{Dropped: 2}},
+		{locker.ModeGuarded, locker.ContainerUnknown, stillRunning, 0, locker.Counts{Dropped: 2}},
+	} {
+		simulateCase(t, fmt.Sprint(tt.mode, " state ", tt.state, " exit after ", tt.exitAfter), func(e *env, s, other *sidecar) {
+			start := e.now()
+			s.acquireAndClose("k")
+			s.acquireAndClose("timed", noRenew)
+			waiter := other.enqueue("k")
+			s.SetContainerState(tt.state)
+			defer time.AfterFunc(tt.exitAfter, func() { s.ContainerExited() }).Stop()
+
+			wantEqual(e, "Shutdown", s.shutDown(tt.mode), tt.want)
+			wantAtMost(e, "duration of Shutdown", e.since(start), min(tt.freeAfter, grace)+time.Millisecond)
+			s.stop()
+			waiter.wantGrantedAt(start.Add(tt.freeAfter))
+		})
+	}
+}
+
 func TestOnlyAutomaticRenewalsOfUnboundLocksAreReported(t *testing.T) {
 	simulate(t, func(e *env, _, _ *sidecar) {
 		var mu sync.Mutex
 		var reported []string
 		s := e.startSidecar("c", func(cfg *locker.Config) {
-			cfg.OnUnboundRenewal = func(key store.Key, heldFor time.Duration) {
+			cfg.OnUnboundRenewal = func(key store.Key) {
 				mu.Lock()
 				defer mu.Unlock()
-				reported = append(reported, fmt.Sprint(key, " ", heldFor > 5*time.Second))
+				reported = append(reported, string(key))
 			}
 		})
 		s.acquireAndClose("unbound")
@@ -164,7 +272,7 @@ func TestOnlyAutomaticRenewalsOfUnboundLocksAreReported(t *testing.T) {
 
 		mu.Lock()
 		defer mu.Unlock()
-		wantEqual(e, "reported renewals", fmt.Sprint(reported), "[unbound true]")
+		wantEqual(e, "reported renewals", fmt.Sprint(reported), "[unbound]")
 	})
 }
 

@@ -41,7 +41,7 @@ func (t *table) refusalOfNewLocks() error {
 	if t.refusal != nil {
 		return t.refusal
 	}
-	return t.checkLimitsLocked(&claim{})
+	return t.checkLimitsLocked(&Request{})
 }
 
 // StoredLock is a lock in the store, held by any pod.

@@ -34,7 +34,7 @@ type ReleaseResult string
 
 const (
 	ReleaseDone        ReleaseResult = "released"    // at a client's request
-	ReleaseUnbound     ReleaseResult = "unbound"     // its bound connection closed, or its container exited
+	ReleaseClientGone  ReleaseResult = "unbound"     // its bound connection closed, or its container exited
 	ReleaseUndelivered ReleaseResult = "given_back"  // the grant did not reach the client
 	ReleaseNotOurs     ReleaseResult = "not_ours"    // the release found the lock already lost
 	ReleaseUnconfirmed ReleaseResult = "unconfirmed" // the first attempt failed
@@ -43,5 +43,5 @@ const (
 
 // ReleaseResults lists every ReleaseResult.
 var ReleaseResults = []ReleaseResult{
-	ReleaseDone, ReleaseUnbound, ReleaseUndelivered, ReleaseNotOurs, ReleaseUnconfirmed, ReleaseDropped,
+	ReleaseDone, ReleaseClientGone, ReleaseUndelivered, ReleaseNotOurs, ReleaseUnconfirmed, ReleaseDropped,
 }
