@@ -278,7 +278,7 @@ func TestRestartedSidecarWarnsUntilTheNextHook(t *testing.T) {
 }
 
 // The sidecar cannot know whether the container used a recovered lock before the sidecar's start.
-func TestRestartOfTheContainerFreesALockThatWasRecoveredAfterItsStart(t *testing.T) {
+func TestWarningsGiveARemedyForALockThatWasRecoveredAfterTheContainersStart(t *testing.T) {
 	t.Parallel()
 	r := redistest.Start(t)
 	settings := []string{releaseOnExit, "STATE_DIR=" + t.TempDir(), fmt.Sprint("LISTEN=127.0.0.1:", servertest.FreePort())}
@@ -291,13 +291,12 @@ func TestRestartOfTheContainerFreesALockThatWasRecoveredAfterItsStart(t *testing
 
 	waiting := first.startContainer(t)
 	second := startOnRedis(t, r, settings...)
-	verify.Contains(t, "the warning", second.Await("no container is watched"), "restart the container")
+	verify.Contains(t, "the warning", second.Await("no container is watched"), "unlock KEY --force")
 	waiting.runHook()
-	verify.Contains(t, "the warning after the hook", second.Await("keeping locks"), "restart the container")
+	verify.Contains(t, "the warning after the hook", second.Await("keeping locks"), "unlock KEY --force")
 	second.want(409, "held", "POST report")
 
-	waiting.Kill()
-	second.startContainer(t).runHook()
+	second.cli().want(0, "unlock report --force")
 	second.want(201, "", "POST report")
 }
 

@@ -35,7 +35,7 @@ spec:
             # After Redis has lost its data, it grants no lock for this long. Remove it for Redis Cluster.
             - {name: LOCKSIDECAR_REDIS_RESTART_GUARD, value: 30s}
             - {name: LOCKSIDECAR_RELEASE_ON_EXIT, value: "true"} # with the hook below
-            - {name: LOCKSIDECAR_SHUTDOWN_MODE, value: guarded} # at SIGTERM, releases curl's locks, but not those of exec
+            - {name: LOCKSIDECAR_SHUTDOWN_MODE, value: guarded} # at SIGTERM, releases no lock of a watched container that is still running
           startupProbe:
             exec: {command: [/locksidecar, wait, --max=0s]}
             periodSeconds: 1

@@ -68,7 +68,7 @@ func (t *table) setContainerState(state ContainerState) {
 func (t *table) setContainerStateLocked(state ContainerState) {
 	t.container.state = state
 	if state == ContainerExpected {
-		t.container.hook.restart()
+		t.container.hook.restart(t.cfg.Now())
 	} else {
 		t.container.hook.end()
 	}
@@ -122,6 +122,11 @@ func (t *table) releaseContainerLocksLocked(reportedBefore clock.Instant) (relea
 // fromExitedContainerLocked reports whether the container has exited since it sent the request.
 func (t *table) fromExitedContainerLocked(r *Request) bool {
 	return r.outlivesClient() && r.ReceivedAt < t.container.exitedAt
+}
+
+// ofRunningContainerLocked reports whether the claim's client is known to be running.
+func (t *table) ofRunningContainerLocked(c *claim) bool {
+	return c.outlivesClient() && t.container.state == ContainerRunning
 }
 
 // heldUnbound reports whether the claim is a lock that the container's exit would release.

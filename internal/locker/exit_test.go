@@ -253,6 +253,23 @@ func TestShutdownReleasesTheContainersLockOnlyAfterItsExit(t *testing.T) {
 	}
 }
 
+// The script exits when it finds its sidecar gone. If its next run starts before the next sidecar,
+// nothing would release a recovered lock.
+func TestShutdownDoesNotLeaveTheContainersLockToTheNextProcess(t *testing.T) {
+	simulate(t, func(e *env, _, other *sidecar) {
+		s := e.startWithJournal()
+		s.SetContainerState(locker.ContainerRunning)
+		grant := s.acquireAndClose("k")
+		waiter := other.enqueue("k")
+
+		s.shutDown(locker.ModeGuarded)
+		s = s.restart()
+		s.wantLost(grant, locker.CauseShutdown)
+		s.shutDown(locker.ModeGuarded) // this process watches no container
+		waiter.wantGrantedAt(grant.GrantedAt.Add(grant.TTL))
+	})
+}
+
 func TestOnlyAutomaticRenewalsOfUnboundLocksAreReported(t *testing.T) {
 	simulate(t, func(e *env, _, _ *sidecar) {
 		var mu sync.Mutex

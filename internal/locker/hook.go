@@ -17,27 +17,42 @@ import (
 //
 // No lock's safety depends on the length of the wait.
 
-// maxHookWait counts from the first request that waits. If no hook comes, as after the sidecar's
-// own restart, later requests do not wait until the next exit.
+// maxHookWait is shared by all requests until the next exit. If no hook comes, as after the
+// sidecar's own restart, they are therefore delayed only once. It elapses only while a request
+// waits, so that the last request of a dead run does not use it up before the next run starts.
 const maxHookWait = 5 * time.Second
 
-// maxDelayWithHook bounds the wait for the hook together with the wait for the releases that the
-// hook causes. With the store request that follows, a response then takes less than the 10 s that
-// clients must allow beyond their wait time.
+// maxDelayWithHook bounds the wait for the hook together with the other waits before a request
+// reaches the store. With the default store timeout, a response then takes less than the 10 s
+// that clients must allow beyond their wait time.
 const maxDelayWithHook = 2 * store.MaxRequestTimeout
 
 // hookWait is shared by the requests that wait for the hook.
 type hookWait struct {
-	deadline clock.Instant // 0 until a request waits
-	ended    chan struct{} // nil until a request waits
+	left      time.Duration // of maxHookWait
+	updatedAt clock.Instant // when left was computed
+	ended     chan struct{} // nil until a request waits
 
 	// The requests have no claims yet, but count against the limits of every store partition.
 	acquiring int
 	waiters   int // those with a wait time
 }
 
-// restart lets the next request begin a new wait. Requests that are waiting keep their deadline.
-func (w *hookWait) restart() { w.deadline = 0 }
+// restart allows a new wait. Requests that are waiting keep their timeouts.
+func (w *hookWait) restart(now clock.Instant) {
+	w.left = maxHookWait
+	w.updatedAt = now
+}
+
+// update deducts the time for which a request has waited, unless that has been done before.
+func (w *hookWait) update(r *Request, now clock.Instant) {
+	since := max(w.updatedAt, r.ReceivedAt)
+	if w.acquiring > 0 {
+		since = w.updatedAt // another request has waited all that time
+	}
+	w.left = max(0, w.left-now.Sub(since))
+	w.updatedAt = now
+}
 
 // end wakes the waiting requests.
 func (w *hookWait) end() {
@@ -82,10 +97,9 @@ func (t *table) beginHookWait(r *Request) (ended <-chan struct{}, timeout time.D
 	}
 
 	w := &t.container.hook
-	if w.deadline == 0 {
-		w.deadline = r.ReceivedAt.Add(maxHookWait)
-	}
-	timeout = min(w.deadline, r.ReceivedAt.Add(maxHookWait)).Sub(t.cfg.Now())
+	now := t.cfg.Now()
+	w.update(r, now)
+	timeout = min(w.left, r.ReceivedAt.Add(maxHookWait).Sub(now))
 	if timeout <= 0 {
 		return nil, 0, nil
 	}
@@ -108,5 +122,6 @@ func (t *table) finishHookWait(r *Request) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
+	t.container.hook.update(r, t.cfg.Now())
 	t.container.hook.add(r, -1)
 }

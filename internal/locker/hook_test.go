@@ -89,6 +89,20 @@ func TestMissingHookDelaysRequestsOnceUntilTheNextExit(t *testing.T) {
 	})
 }
 
+// A run can die during its POST, and a paused sidecar can read that POST only after the exit.
+func TestAbandonedRequestLeavesTheWaitToTheNextRun(t *testing.T) {
+	simulate(t, func(e *env, s, _ *sidecar) {
+		s.SetContainerState(locker.ContainerExpected)
+		dead := s.startAcquire("k")
+		dead.cancel()
+		e.wantErr(dead.result(), locker.ErrCallerGone)
+
+		e.advance(time.Minute)
+		time.AfterFunc(time.Second, func() { s.hook(0) })
+		s.wantAcquiredAfter(time.Second, "k")
+	})
+}
+
 func TestOtherRequestsDoNotWaitForTheHook(t *testing.T) {
 	simulate(t, func(e *env, s, withoutSetting *sidecar) {
 		withoutSetting.wantAcquiredAfter(0, "elsewhere")
@@ -172,6 +186,23 @@ func TestLateHookAndSlowStoreFitTheAdvisedReadTimeout(t *testing.T) {
 		time.AfterFunc(maxHookWait-time.Millisecond, func() { s.hook(start) })
 		wantEqual(e, "the refusal is definite", store.IsCertain(s.tryAcquire("k")), true)
 		wantBelow(e, "duration of the request", e.since(start), 10*time.Second)
+		e.advance(time.Minute)
+	})
+}
+
+// The owner's earlier request has been abandoned, but cannot end before its store request does.
+func TestMissingHookAndEarlierRequestFitTheAdvisedReadTimeout(t *testing.T) {
+	simulate(t, func(e *env, _, _ *sidecar) {
+		s := e.startSidecar("c", func(cfg *locker.Config) { cfg.StoreTimeout = store.MaxRequestTimeout })
+		s.SetContainerState(locker.ContainerExpected)
+		s.link.Inject(dropRequest)
+		earlier := s.startAcquire("k", owner("w1"), wait(time.Minute), bound)
+		e.advance(800 * time.Millisecond)
+		time.AfterFunc(maxHookWait+400*time.Millisecond, earlier.cancel) // just after its third store request
+
+		start := e.now()
+		wantEqual(e, "the request fails", s.tryAcquire("k", owner("w1"), wait(time.Second)) != nil, true)
+		wantBelow(e, "duration of the request beyond its wait", e.since(start)-time.Second, 10*time.Second)
 		e.advance(time.Minute)
 	})
 }
