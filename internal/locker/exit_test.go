@@ -255,7 +255,7 @@ func TestShutdownReleasesTheContainersLockOnlyAfterItsExit(t *testing.T) {
 
 // The script exits when it finds its sidecar gone. If its next run starts before the next sidecar,
 // nothing would release a recovered lock.
-func TestShutdownDoesNotLeaveTheContainersLockToTheNextProcess(t *testing.T) {
+func TestModeGuardedDoesNotLeaveTheContainersLockToTheNextProcess(t *testing.T) {
 	simulate(t, func(e *env, _, other *sidecar) {
 		s := e.startWithJournal()
 		s.SetContainerState(locker.ContainerRunning)
@@ -267,6 +267,19 @@ func TestShutdownDoesNotLeaveTheContainersLockToTheNextProcess(t *testing.T) {
 		s.wantLost(grant, locker.CauseShutdown)
 		s.shutDown(locker.ModeGuarded) // this process watches no container
 		waiter.wantGrantedAt(grant.GrantedAt.Add(grant.TTL))
+	})
+}
+
+func TestModeReleaseLeavesTheContainersLockToTheNextProcess(t *testing.T) {
+	simulate(t, func(e *env, _, _ *sidecar) {
+		s := e.startWithJournal()
+		s.SetContainerState(locker.ContainerRunning)
+		grant := s.acquireAndClose("k")
+
+		s.shutDown(locker.ModeRelease)
+		s = s.restart()
+		e.advance(time.Minute)
+		s.wantHeld(grant)
 	})
 }
 

@@ -18,8 +18,11 @@ import (
 // No lock's safety depends on the length of the wait.
 
 // maxHookWait is shared by all requests until the next exit. If no hook comes, as after the
-// sidecar's own restart, they are therefore delayed only once. It elapses only while a request
-// waits, so that the last request of a dead run does not use it up before the next run starts.
+// sidecar's own restart, they are therefore delayed for that long in total.
+//
+// It elapses only while a request waits. Otherwise the last request of a dead run would use it up
+// during the restart's back-off, and the next run could block its key for good. The price is that a
+// client with a shorter timeout can time out several times after the sidecar's restart.
 const maxHookWait = 5 * time.Second
 
 // maxDelayWithHook bounds the wait for the hook together with the other waits before a request
