@@ -24,12 +24,14 @@ var measured struct {
 	CPU           float64       // CPU use of an idle sidecar, in millicores
 	Window        time.Duration // duration of the CPU measurement
 	With, Without int64         // application start-up time with and without the sidecar, in ms
+
+	FirstPostWith, FirstPostWithout int64 // a container's first POST with and without release-on-exit, in ms
 }
 
 // row describes one kind of termination or failure of a pod that holds a lock.
 type row struct {
 	Event     string
-	Lock      string  // plain or bound
+	Lock      string  // plain or bound, and whether the pod has release-on-exit
 	Handovers []int64 // in ms; empty if the holder kept the lock
 	Overlap   int64   // the longest overlap, in ms
 }

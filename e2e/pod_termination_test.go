@@ -63,6 +63,59 @@ func TestPodTermination(t *testing.T) {
 	}
 }
 
+// TestAnnotatedPodTermination covers plain locks in pods with release-on-exit, which the chart injects.
+func TestAnnotatedPodTermination(t *testing.T) {
+	skipIfShort(t)
+	const expiry = ttl + time.Second
+	stubborn := []string{"-ignore-term", "-ignore-loss"}
+
+	for _, tt := range []struct {
+		name, event string
+		app         []string // arguments of the worker
+		end         func(s *scenario)
+		limit       time.Duration // of the handover
+	}{
+		{"delete", "pod deleted, the application exits immediately", nil,
+			func(s *scenario) { s.deletePod("holder", nil) }, time.Second},
+		{"grace", "pod deleted, the application ignores SIGTERM and is killed after the grace period", stubborn,
+			func(s *scenario) { s.deletePod("holder", nil) }, expiry},
+		{"force", "pod force-deleted (grace period 0), the application ignores SIGTERM", stubborn,
+			func(s *scenario) { s.deletePod("holder", new(int64(0))) }, expiry},
+		{"sidecar", "only the sidecar receives SIGTERM", nil,
+			func(s *scenario) { s.signal("holder", sidecarName, "TERM") }, expiry},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := newScenario(t, "exit-"+tt.name)
+			s.installForRedis()
+			start := func(pod string, args ...string) {
+				spec := s.idlePodSpec()
+				spec.Containers[0] = s.worker(args...)
+				spec.Volumes = []corev1.Volume{s.journalVolume()}
+				spec.TerminationGracePeriodSeconds = new(int64(5))
+				s.startWatchedPod(pod, spec)
+				s.awaitSidecarLog(pod, "watching a container")
+			}
+
+			start("holder", tt.app...)
+			s.await(time.Minute, "the holder has the lock", eventFrom(journal.Enter, "holder", time.Time{}))
+			start("waiter")
+			s.awaitQueued("waiter")
+
+			tt.end(s)
+			enter := s.await(time.Minute, "the waiter has the lock", eventFrom(journal.Enter, "waiter", time.Time{}))
+			s.await(time.Minute, "a holder that still works has had time to write", eventFrom(journal.Beat, "waiter", enter.At.Add(time.Second)))
+
+			elapsed := enter.At.Sub(s.lastHeld("holder"))
+			t.Logf("the waiter acquired the lock after %s", elapsed)
+			s.recordHandover(tt.event, "plain, release-on-exit", elapsed)
+			s.checkMutualExclusion()
+			if elapsed > tt.limit {
+				t.Errorf("the waiter acquired the lock after %s, want at most %s", elapsed, tt.limit)
+			}
+		})
+	}
+}
+
 // lastHeld returns the end of the pod's last hold.
 func (s *scenario) lastHeld(pod string) time.Time {
 	s.Helper()

@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"bufio"
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -21,6 +23,9 @@ import (
 
 var releaseOnExit = map[string]string{"locksidecar.io/release-on-exit": "app"}
 
+// handoverLimit shows a release. A lock that only expires takes at least two thirds of its TTL of 30 s.
+const handoverLimit = 10 * time.Second
+
 // TestCurlExample runs the unmodified example on Redis, in a restricted namespace. It is not
 // parallel, because other scenarios could delay a handover beyond its limit.
 func TestCurlExample(t *testing.T) {
@@ -36,8 +41,6 @@ func TestCurlExample(t *testing.T) {
 	defer stopRecording()
 	h.kubectl("rollout", "status", "--timeout=2m", "deployment/worker")
 
-	// A lock that only expires would take at least two thirds of its TTL of 30 s.
-	const handoverLimit = 10 * time.Second
 	crash := func(what, script string) *corev1.ContainerStateTerminated {
 		holder := s.awaitNewWork(time.Now())
 		restarts := containerStatus(s.pod(holder), "app").RestartCount
@@ -93,7 +96,7 @@ func TestCurlExample(t *testing.T) {
 		s.wantNoExitWarning(pod.Name)
 	}
 
-	// After a crash, this script would exit at a 409, often before its hook has run.
+	// Each run needs the lock of the previous one to be free, or it exits at a 409.
 	t.Run("a script that does not wait", func(t *testing.T) {
 		s := s.forSubtest(t)
 		spec := s.idlePodSpec()
@@ -110,6 +113,107 @@ func TestCurlExample(t *testing.T) {
 		})
 		s.wantNoExitWarning("once")
 	})
+}
+
+// After a bad rollout, a script fails right after its POST, at every restart.
+func TestCurlExampleBesideCrashingPods(t *testing.T) {
+	skipIfShort(t)
+	const restarts = 5
+	const missingProgram = 127
+	s := newScenario(t, "crashing")
+	s.loadExampleImages()
+	h := s.installForRedis()
+
+	// Each pod's first run finds the lock free. Later, only the pod that waits is sure to get it.
+	crashing := []string{"tries", "waits"}
+	for i, query := range []string{"", "?wait=forever"} {
+		spec := s.idlePodSpec()
+		spec.Containers[0].Command = []string{"sh", "-c", `curl -f -X POST "$LOCKSIDECAR_URL/locks/report` + query + `" || exit; ./missing-program`}
+		s.startWatchedPod(crashing[i], spec)
+		s.eventually(time.Minute, crashing[i]+" has crashed with the lock", func() (bool, string) {
+			status := containerStatus(s.pod(crashing[i]), "app")
+			ended := cmp.Or(status.State.Terminated, status.LastTerminationState.Terminated)
+			return ended != nil && ended.ExitCode == missingProgram, asJSON(status)
+		})
+	}
+
+	// With the example's turns of a minute, each restart would wait in the queue for three minutes.
+	example, err := os.ReadFile(filepath.Join(examples, "curl.yaml"))
+	verify.NoError(t, err)
+	manifest := filepath.Join(t.TempDir(), "curl.yaml")
+	verify.NoError(t, os.WriteFile(manifest, bytes.Replace(example, []byte("seq 60"), []byte("seq 2"), 1), 0o644))
+	h.kubectl("apply", "--filename", manifest)
+	stopRecording := s.recordExampleLogs()
+	defer stopRecording()
+	start := time.Now()
+	s.awaitNewWork(start)
+
+	for _, pod := range crashing {
+		want := containerStatus(s.pod(pod), "app").RestartCount + 1
+		s.eventually(8*time.Minute, pod+" has restarted often enough", func() (bool, string) {
+			status := containerStatus(s.pod(pod), "app")
+			return status.RestartCount >= max(restarts, want), asJSON(status)
+		})
+	}
+	s.eventually(time.Minute, "each crash of waits has released its lock", func() (bool, string) {
+		log := s.sidecarLog("waits")
+		return strings.Count(log, "the container has exited") > restarts, log
+	})
+	s.awaitNewWork(time.Now())
+	stopRecording()
+
+	s.checkMutualExclusion()
+	gaps := journal.Gaps(s.events())
+	t.Logf("%d turns in %s, with at most %s between two", len(gaps)+1, time.Since(start).Round(time.Second), slices.Max(gaps))
+	if longest := slices.Max(gaps); longest > handoverLimit {
+		t.Errorf("no replica worked for %s, want at most %s", longest, handoverLimit)
+	}
+
+	workers := make(map[string]bool)
+	for _, hold := range journal.Holds(s.events()) {
+		workers[hold.Worker] = true
+	}
+	verify.Equal(t, "containers of the example that have worked", len(workers), 3)
+	for _, pod := range crashing {
+		s.wantNoExitWarning(pod)
+	}
+}
+
+// TestFirstPostOfAContainer measures the wait for the hook.
+func TestFirstPostOfAContainer(t *testing.T) {
+	skipIfShort(t)
+	s := newScenario(t, "first-post")
+	s.installForRedis()
+
+	measure := func(name string, annotations map[string]string) (times []time.Duration) {
+		for i := range 5 {
+			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(name, i), Labels: injectLabel, Annotations: annotations}, Spec: s.idlePodSpec()}
+			pod.Spec.Containers[0].Command = []string{"sh", "-c", `curl -fs -o /dev/null -w '%{time_total}s\n' -X POST "$LOCKSIDECAR_URL/locks/$HOSTNAME" && exec sleep 100000`}
+			_, err := s.client.CoreV1().Pods(s.namespace).Create(s.ctx(), pod, metav1.CreateOptions{})
+			verify.NoError(t, err)
+
+			var took time.Duration
+			s.eventually(time.Minute, pod.Name+" has a lock", func() (bool, string) {
+				log, _ := s.client.CoreV1().Pods(s.namespace).GetLogs(pod.Name, &corev1.PodLogOptions{Container: "app"}).DoRaw(s.ctx())
+				took, err = time.ParseDuration(strings.TrimSpace(string(log)))
+				return err == nil, string(log)
+			})
+			times = append(times, took)
+		}
+		slices.Sort(times)
+		return times
+	}
+
+	with, without := measure("with", releaseOnExit), measure("without", nil)
+	t.Logf("the first POST took %s with the annotation, and %s without it", with, without)
+	if with[2] >= 4*time.Second {
+		t.Errorf("the first POST took %s, want the hook to end its wait", with[2])
+	}
+
+	measured.Lock()
+	defer measured.Unlock()
+	measured.FirstPostWith = with[2].Milliseconds()
+	measured.FirstPostWithout = without[2].Milliseconds()
 }
 
 // installForRedis installs the chart for the scenario's namespace and Redis.

@@ -15,8 +15,8 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// crashingHolder acquires the lock $KEY and exits without a release: at once, which can be before
-// its hook, or after some work. Its child works until the kernel kills it.
+// crashingHolder acquires the lock $KEY and exits without a release: at once, or after some work.
+// Its child works until the kernel kills it.
 const crashingHolder = `
 	[ -e /journal/stop ] && exec sleep 100000
 	run=$(date +%s%N)
@@ -100,7 +100,7 @@ func TestManyContainerRestarts(t *testing.T) {
 	verify.AtLeast(t, "restarts", restarts, len(keys)*restartsPerKey)
 	verify.AtLeast(t, "releases at an exit", atExit, restartsPerKey)
 	t.Logf("%d restarts, %d releases at an exit, %d at a restart, %d warnings of a missing hook",
-		restarts, atExit, strings.Count(logs, "the container has restarted"), strings.Count(logs, "no container is watched"))
+		restarts, atExit, strings.Count(logs, "before the container started"), strings.Count(logs, "no container is watched"))
 	for _, key := range keys {
 		events := slices.DeleteFunc(s.events(), func(e journal.Event) bool { return e.Key != key })
 		gaps := slices.Sorted(slices.Values(journal.Gaps(events)))
