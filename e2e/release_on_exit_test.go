@@ -68,7 +68,9 @@ func TestCurlExample(t *testing.T) {
 	verify.Equal(t, "exit code after a failed step", crash("exit 1", "kill -KILL -1").ExitCode, 1)
 
 	// With cgroup v2, the kernel kills the whole container. With v1 it kills one process, which must be the script.
-	const useAllMemory = `echo 1000 >/proc/1/oom_score_adj; echo 0 >/proc/self/oom_score_adj; x=x; while :; do x=$x$x; done`
+	// Many small processes use the memory, because one large one would get about the same OOM score as the script.
+	const useAllMemory = `echo 1000 >/proc/1/oom_score_adj; echo 0 >/proc/self/oom_score_adj
+		for process in $(seq 20); do (x=x; for step in $(seq 22); do x=$x$x; done; sleep 600; exit) & done; wait`
 	verify.Equal(t, "reason of the second exit", crash("an OOM kill", useAllMemory).Reason, "OOMKilled")
 
 	for _, pod := range s.podsOf("worker") {
