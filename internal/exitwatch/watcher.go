@@ -40,9 +40,6 @@ import (
 // maxLoggedKeys limits the keys in one log line.
 const maxLoggedKeys = 10
 
-// remedy needs no hook. After a restart of the container, a script that is refused can exit before its hook.
-const remedy = "; if an earlier run left a lock behind, run locksidecar unlock KEY --force or delete the pod"
-
 var errSeveralContainers = errors.New("two running containers have the hook, so the sidecar cannot tell whose locks to release; leave the hook in one container, and recreate the pod")
 
 // Locks is the part of [locker.Locker] that a Watcher uses.
@@ -118,11 +115,12 @@ func (w *Watcher) checkLocked() {
 // Renewing reports an automatic renewal of an unbound lock. It does not block.
 //
 // A new lock has waited for the hook, so a missing hook is overdue by now. A recovered lock may
-// belong to a run that has exited. Another hook of the current run would not release it.
+// belong to a run that has exited. Another hook of the current run would not release it, and after
+// a restart of the container, a script that is refused can exit before its hook.
 func (w *Watcher) Renewing(key store.Key) {
 	if w.warningDue.CompareAndSwap(true, false) {
-		w.cfg.Log.Warn("release-on-exit: renewing an unbound lock, but no container is watched; "+
-			"check the postStart hook"+remedy, "key", key)
+		w.cfg.Log.Warn("release-on-exit: renewing an unbound lock, but no container is watched; check the postStart hook; if an earlier run left a lock behind, run locksidecar unlock KEY --force or delete the pod",
+			"key", key)
 	}
 }
 
@@ -204,7 +202,7 @@ func (w *Watcher) releaseOlderLocks(started clock.Instant) {
 	released, kept := w.cfg.Locks.ContainerStarted(started)
 	w.logRelease(released, "they were acquired before the container started")
 	if len(kept) > 0 {
-		w.cfg.Log.Warn("release-on-exit: keeping locks of an earlier run or an init container, because the container may use them"+remedy,
+		w.cfg.Log.Warn("release-on-exit: keeping locks of an earlier run or an init container, because the container may use them; if an earlier run left a lock behind, run locksidecar unlock KEY --force or delete the pod",
 			"locks", len(kept), "keys", firstKeys(kept))
 	}
 }
