@@ -180,5 +180,8 @@ func (sim *simulation) hold(ctx context.Context, o *outcome, g *grant) {
 	o.freed = sim.now()
 	if loss, ok := errors.AsType[*locker.LostError](err); ok {
 		o.lost = !o.noRenew && loss.Cause != locker.CauseMaxHold
+		if !o.noRenew && loss.Cause == locker.CauseMaxHold {
+			o.freed = max(o.freed, o.answered+o.maxHold) // the client's last step has until then
+		}
 	}
 }
