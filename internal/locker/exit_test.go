@@ -1,6 +1,7 @@
 package locker_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -192,6 +193,14 @@ func TestExitEndsARequestAtEveryStep(t *testing.T) {
 			s.link.InjectOnce("acquire", storetest.BeforeResponse(exit))
 			return request("k", minHold(time.Hour))
 		},
+		"while the store's response is lost": func(s *sidecar, exit func()) locker.Request {
+			s.link.InjectOnce("acquire", func(_ context.Context, execute func()) error {
+				execute()
+				exit()
+				return &store.Error{Reason: store.ReasonTimeout}
+			})
+			return request("k")
+		},
 		"while its grant is journaled": func(s *sidecar, exit func()) locker.Request {
 			s.link.InjectOnce("acquire", storetest.BeforeResponse(func() {
 				s.journal.beforeWrite = func() {
@@ -249,6 +258,26 @@ func TestShutdownReleasesTheContainersLockOnlyAfterItsExit(t *testing.T) {
 			wantAtMost(e, "duration of Shutdown", e.since(start), min(tt.freeAfter, grace)+time.Millisecond)
 			s.stop()
 			waiter.wantGrantedAt(start.Add(tt.freeAfter))
+		})
+	}
+}
+
+func TestExitAndShutdownApplyToPermitsAndSharedLocks(t *testing.T) {
+	for name, kind := range map[string]option{"permit": limit(2), "shared": limit(store.Shared)} {
+		simulateCase(t, name, func(e *env, s, other *sidecar) {
+			s.SetContainerState(locker.ContainerRunning)
+			writer := other.acquire("k")
+			dead := s.startAcquire("k", kind, wait(time.Hour))
+			s.wantReleasedAtExit()
+			e.wantErr(other.releaseGrant(writer), nil)
+			e.wantErr(dead.result(), locker.ErrContainerExited)
+			e.wantFree("k")
+
+			s.SetContainerState(locker.ContainerRunning)
+			grant := s.acquireAndClose("k", kind)
+			waiter := other.enqueue("k")
+			wantEqual(e, "Shutdown", s.shutDown(locker.ModeGuarded), locker.Counts{Left: 1})
+			waiter.wantGrantedAt(grant.GrantedAt.Add(grant.TTL))
 		})
 	}
 }
