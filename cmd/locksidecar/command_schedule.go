@@ -22,8 +22,9 @@ Set --attempts. If CMD fails or its replica dies, the tick then starts again
 after a delay, up to that many times in all. Without the flag, each replica
 tries once, and again after each restart.
 
-Runs never overlap. After downtime or a slow run, only the latest tick runs. A
-job that has never succeeded waits for its next tick.
+Each run holds the lock, and CMD is stopped if the lock is lost. After downtime
+or a slow run, only the latest tick runs. A job that has never succeeded waits
+for its next tick.
 
 Between runs, SIGTERM ends the schedule with exit code 0. During a run, a signal
 is forwarded to CMD, and the schedule ends with CMD's exit code.`

@@ -16,7 +16,7 @@ import (
 
 // This file suggests commands. Each can be pasted into a shell, with its comment.
 
-const safeToBreak = "  # if it is stuck; safe while the holder runs"
+const breakComment = "  # if it is stuck; only exec stops its work in time"
 
 // listGuardsSQL lists the sessions that guard any grant.
 const listGuardsSQL = "SELECT pid FROM pg_locks WHERE relation::regclass::text LIKE '%lock_grants' AND mode = 'RowShareLock'"
@@ -31,7 +31,7 @@ func nextForGrant(cmd *cobra.Command, grant cli.Grant) string {
 	if identified && grant.Bind != "connection" {
 		return suggest(cmd, "unlock", key, token) + "  # when the work is done"
 	}
-	return suggest(cmd, "break", key, token) + safeToBreak
+	return suggest(cmd, "break", key, token) + breakComment
 }
 
 // nextForStoredState returns the next command for a lock that the sidecar does not hold.
@@ -52,7 +52,7 @@ func nextForStoredState(cmd *cobra.Command, key string, info api.LockInfo) strin
 	case info.HolderCount > 1:
 		return suggest(cmd, "watch", key) + "  # lists all holders"
 	case info.State == store.LockHeld:
-		return suggest(cmd, "break", key) + safeToBreak
+		return suggest(cmd, "break", key) + breakComment
 	case info.State == store.LockFree:
 		return suggest(cmd, "exec", "") + " " + keyForExec(key) + " -- COMMAND"
 	}

@@ -28,7 +28,7 @@ final class ScheduleLoop {
 
   ScheduleLoop(Sidecar sidecar, String key, String cron, LockOptions options, ScheduledWork work) {
     if (!options.isExclusive()) {
-      String detail = "the runs of a schedule never overlap, so remove withShared and withLimit";
+      String detail = "a schedule needs an exclusive lock, so remove withShared and withLimit";
       throw new InvalidRequestException("options", detail);
     }
     this.sidecar = sidecar;
