@@ -184,6 +184,14 @@ func TestReleaseOnExitIsRefusedOnANamespace(t *testing.T) {
 
 func TestReleaseOnExitWarnsOfOtherContainersWithUnboundLocks(t *testing.T) {
 	c := installed(t, minimal())
+	check := func(t *testing.T, pod *corev1.Pod, want string) {
+		t.Helper()
+		result := c.create(t, pod)
+		// TestInitContainerWithUnboundLockCausesWarning covers this warning.
+		result.warnings = slices.DeleteFunc(result.warnings, func(warning string) bool { return strings.Contains(warning, "for the init container other") })
+		result.checkWarning(t, want)
+	}
+
 	for command, warns := range map[string]bool{
 		"curl -X POST localhost:5625/locks/migration":             true,
 		"url=$LOCKSIDECAR_URL; curl -X POST $url/locks/migration": true,
@@ -205,8 +213,8 @@ func TestReleaseOnExitWarnsOfOtherContainersWithUnboundLocks(t *testing.T) {
 			other := "{name: other, command: [sh, -c], args: ['" + command + "']}"
 			app := "{name: app, command: [curl, -XPOST, 'localhost:5625/locks/report']}"
 			for _, text := range []string{"spec: {containers: [" + app + ", " + other + "]}", "spec: {containers: [" + app + "], initContainers: [" + other + "]}"} {
-				c.create(t, pod(t, text, releaseOnExit, "app")).checkWarning(t, want)
-				c.create(t, pod(t, text)).checkWarning(t, "")
+				check(t, pod(t, text, releaseOnExit, "app"), want)
+				check(t, pod(t, text), "")
 			}
 		})
 	}

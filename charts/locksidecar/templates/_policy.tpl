@@ -52,10 +52,12 @@ and a variable unknown that lists the unsupported annotations.
 {{- $ttl := include "locksidecar.microseconds" "variables.ttl" }}
 {{- $maxTTL := dict }}
 {{- $maxMS := dict }}
+{{- $maxAdvice := dict }}
 {{- $leaseStores := list }}
 {{- range $name, $s := include "locksidecar.stores" . | fromYaml }}
 {{- $_ := set $maxTTL $name (include "locksidecar._maxTTL" $s) }}
 {{- $_ := set $maxMS $name (include "locksidecar._ms" (get $maxTTL $name) | int) }}
+{{- $_ := set $maxAdvice $name (include "locksidecar._maxTTLAdvice" $s) }}
 {{- if eq $s.store.type "kubernetes" }}{{ $leaseStores = append $leaseStores $name }}{{ end }}
 {{- end }}
     - expression: variables.unknown.size() == 0
@@ -75,7 +77,8 @@ and a variable unknown that lists the unsupported annotations.
     - expression: >-
         {{ $ttl }} <= 1000 * {{ toJson $maxMS }}[variables.store]
       messageExpression: >-
-        "the TTL " + variables.ttl + " exceeds the store's maximum of " + {{ toJson $maxTTL }}[variables.store] + "; lower the annotation locksidecar.io/ttl"
+        "the TTL " + variables.ttl + " exceeds the store's maximum of " + {{ toJson $maxTTL }}[variables.store] + "; lower the annotation locksidecar.io/ttl. " +
+        {{ toJson $maxAdvice }}[variables.store]
     {{- with $leaseStores }}
     - expression: >-
         !(variables.store in {{ toJson . }}) ||
@@ -87,6 +90,16 @@ and a variable unknown that lists the unsupported annotations.
         !(variables.store in {{ toJson . }}) || variables.password_file == ""
       message: the annotation locksidecar.io/password-file cannot be used with Leases, which use the pod's service account
     {{- end }}
+{{- end }}
+
+{{/*
+A CEL condition that is true if the container c acquires an unbound lock. Only an inline command
+can show that. A command that matches the pattern .except does not count.
+*/}}
+{{- define "locksidecar.acquiresUnboundLock" -}}
+[(c.?command.orValue([]) + c.?args.orValue([])).join(" ")].all(text, !text.matches({{ toJson .except }}) &&
+  (text.matches(r'locksidecar lock ') ||
+    text.contains("/locks/") && text.matches(r'LOCKSIDECAR_URL|:{{ .port }}\b') && text.matches(r'(?i:post)|--data|--json| -[a-zA-Z]*d\b')))
 {{- end }}
 
 {{/* A validation that fails if the key prefix .prefix keeps a $, unless .exempt is true. Both are CEL expressions. */}}

@@ -8,8 +8,9 @@
 {{- $when := printf "POD%s || oldObject != null && %s%s && %s" $labelled $oldPod $labelled $hasSidecar }}
 {{- $risk := "Running pods keep the old value, so an old and a new pod can hold the same lock. Stop the old pods before new ones start; see docs/chart.md#change-the-store" }}
 # Warns if a workload moves its locks, replaces its sidecar, selects a store with a label,
-# may not use its store's Leases, loses its pod-level requests, or has a $ in its key prefix.
-# guard.advice does not apply, because Deny would make a planned move impossible.
+# may not use its store's Leases, loses its pod-level requests, has a $ in its key prefix,
+# or acquires an unbound lock in an init container. guard.advice does not apply, because Deny
+# would make a planned move impossible, and would reject pods that earlier versions admit.
 {{- include "locksidecar.policy" (dict "release" . "name" "store" "when" $when "failurePolicy" "Ignore" "actions" (list "Warn" "Audit") "namespaces" .Values.injector.namespaceSelector) }}
     - name: old_pod
       expression: >-
@@ -36,7 +37,17 @@
         ["cpu", "memory"].filter(r, dyn(variables.pod.spec).?resources.?limits[?r].hasValue() && !dyn(variables.pod.spec).resources.?requests[?r].hasValue() &&
           [(variables.pod.spec.containers + variables.pod.spec.?initContainers.orValue([])).filter(c, c.?resources.?requests[?r].hasValue() || c.?resources.?limits[?r].hasValue())]
             .all(requesting, requesting.size() > 0 && requesting.all(c, c.name in ["locksidecar", "locksidecar-bin"])))
+    # The kubelet delays a native sidecar's SIGTERM only for regular containers and later native sidecars.
+    - name: init_clients
+      expression: >-
+        variables.pod.spec.?initContainers.orValue([]).filter(c, c.?restartPolicy.orValue("") != "Always" &&
+          {{- include "locksidecar.acquiresUnboundLock" (dict "port" .Values.api.port "except" "bind=connection") | nindent 10 }})
+          .map(c, string(c.name))
   validations:
+    - expression: variables.init_clients.size() == 0
+      messageExpression: >-
+        "if the pod is deleted, the sidecar does not wait for the init container " + variables.init_clients.join(" or ") +
+        ", so its unbound lock can pass to another pod while it works; use locksidecar exec there, as in examples/kubernetes/migration.yaml"
     - expression: variables.lost_requests.size() == 0
       messageExpression: >-
         "the sidecar's requests replace the pod's requests for " + variables.lost_requests.join(" and ") +
