@@ -86,7 +86,6 @@ func TestExamples(t *testing.T) {
 		s.awaitLog("migrate", "migrating", 3)
 	})
 
-	// The example has neither max_hold nor release-on-exit, so only the end of the pod frees its lock.
 	t.Run("job that crashes", func(t *testing.T) {
 		s := s.forSubtest(t)
 		var job batchv1.Job
@@ -95,7 +94,8 @@ func TestExamples(t *testing.T) {
 		}
 		job.Name = "crash"
 		job.Spec.Template.Labels["app"] = "crash"
-		job.Spec.Template.Spec.Containers[0].Args[0] += "exec sh -c 'exit 1'\n" // exec skips the trap that releases
+		args := job.Spec.Template.Spec.Containers[0].Args
+		args[len(args)-1] += "kill -KILL 0\n"
 		if _, err := s.client.BatchV1().Jobs(s.namespace).Create(s.ctx(), &job, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}

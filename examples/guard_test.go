@@ -16,7 +16,7 @@ func TestExamplesSetTheSameRestartGuard(t *testing.T) {
 	for _, file := range []string{
 		"../docs/deploy/kubernetes.md", "../docs/deploy/kustomize.md", "../docs/deploy/hosts.md",
 		"../README.md", "../docs/guides/jobs.md", "kubernetes/curl.yaml", "kubernetes/curl-without-chart.yaml",
-		"kubernetes/kustomize/kustomization.yaml",
+		"kubernetes/job.yaml", "kubernetes/kustomize/kustomization.yaml",
 	} {
 		text, err := os.ReadFile(file)
 		if err != nil {

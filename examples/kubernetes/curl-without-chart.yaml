@@ -23,7 +23,7 @@ spec:
       initContainers:
         - name: locksidecar
           image: locksidecar:dev
-          restartPolicy: Always # a native sidecar: it starts first and stops last
+          restartPolicy: Always # a native sidecar: it starts first, and stops after the regular containers
           env:
             # Keep these two first. Kubernetes expands $(POD_NAMESPACE) only in later variables.
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -32,7 +32,8 @@ spec:
             - {name: LOCKSIDECAR_REDIS_PASSWORD_FILE, value: /etc/locksidecar/redis/password}
             # Pods with the same prefix share locks, in all namespaces. To separate those, use "lock:$(POD_NAMESPACE):".
             - {name: LOCKSIDECAR_KEY_PREFIX, value: "lock:"}
-            # After Redis has lost its data, it grants no lock for this long. Remove it for Redis Cluster.
+            # After Redis has lost its data, it grants no lock for this long, and no TTL may be longer.
+            # For Redis Cluster, replace it with {name: LOCKSIDECAR_REDIS_MODE, value: cluster}.
             - {name: LOCKSIDECAR_REDIS_RESTART_GUARD, value: 30s}
             - {name: LOCKSIDECAR_RELEASE_ON_EXIT, value: "true"} # with the hook below
             - {name: LOCKSIDECAR_SHUTDOWN_MODE, value: guarded} # at SIGTERM, releases no lock of a watched container that is still running
@@ -83,6 +84,7 @@ spec:
 
                 for step in $(seq 60); do
                   # Only a request tells the script that it has lost the lock, so keep each step under 2 s.
+                  # For a longer step, use /opt/locksidecar/locksidecar exec, as without-chart.yaml does.
                   curl -fsS -o /dev/null "$lock" || exit 1
                   echo "working on step $step"
                   run sleep 1 || exit 1 # replace with your work

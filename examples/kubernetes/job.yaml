@@ -1,5 +1,7 @@
-# Three pods of a Job take turns, using only curl. The native sidecar does not
-# keep the Job from completing. If the container crashes, the pod ends and its lock is released.
+# Three pods of a Job take turns. The work can take any time: exec waits for the lock, and
+# stops the command if the lock is lost. The Job then starts another pod, so make the work
+# safe to repeat. The native sidecar does not keep the Job from completing.
+# On Redis, install the chart with redis.restartGuard=30s, or a restart of Redis can give two holders.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -11,18 +13,19 @@ spec:
   template:
     metadata:
       labels: {app: migrate, locksidecar.io/inject: "true"}
+      annotations:
+        locksidecar.io/bin: "true" # mounts the locksidecar binary
     spec:
       restartPolicy: Never
       securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: app
           image: curlimages/curl:8.17.0 # replace with your image
-          command: [sh, -ec]
-          args:
+          command: [/opt/locksidecar/locksidecar, exec, migrate, --]
+          args: # replace with your command
+            - sh
+            - -ec
             - |
-              curl -fsS -d wait=10m "$LOCKSIDECAR_URL/locks/migrate"
-              # Release the lock even if the work fails.
-              trap 'curl -fsS -X DELETE "$LOCKSIDECAR_URL/locks/migrate"' EXIT
               echo "migrating"
               sleep 2
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

@@ -1,6 +1,9 @@
 # A database migration in an init container. The replicas run it one at a time,
 # and each starts its application afterwards. The migration must skip the steps
 # that are already applied.
+#
+# Do not lock with curl here. If the pod is deleted, Kubernetes stops the sidecar without
+# waiting for an init container, and only exec stops the migration before its lock passes on.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
