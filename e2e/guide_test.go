@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -34,11 +35,12 @@ func newRedisReader(t *testing.T, name string) terminal {
 	return newTerminal(s, dir)
 }
 
-// Only the address in the guide's commands is replaced.
+// Only the address in the guide's commands is replaced. The reader has tried the README first.
 func TestRedisChartAsDocumented(t *testing.T) {
 	skipIfShort(t)
 	term := newRedisReader(t, "guide-chart")
 	defer term.run("kubectl delete --ignore-not-found --cascade=foreground deployment/worker secret/locksidecar-redis" + uninstallChart)
+	term.run(regexp.MustCompile(`helm install (.*\\\n)*.*`).FindString(commandsOf(t, "../README.md", "## On Kubernetes")) + "\nhelm status locksidecar --namespace locksidecar")
 
 	out := term.run(strings.ReplaceAll(commandsOf(t, kubernetesGuide, "## The Helm chart"), "redis.example.com:6379", term.redis))
 	verify.Contains(t, "the notes", out, "restart guard of 30s")

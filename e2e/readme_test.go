@@ -91,7 +91,7 @@ func TestReadmeCommands(t *testing.T) {
 	s.loadExampleImages()
 	term := newTerminal(s, "..")
 	defer term.run(`
-		kubectl delete --ignore-not-found pod/a pod/b
+		kubectl delete --ignore-not-found pod/a pod/b pod/c
 		kubectl delete --ignore-not-found -f examples/kubernetes/redis.yaml` + uninstallChart)
 
 	term.run(commandsOf(t, "../README.md", "## On Kubernetes"))
@@ -99,8 +99,15 @@ func TestReadmeCommands(t *testing.T) {
 	verify.Contains(t, "the keys in Redis", term.run("kubectl exec deploy/redis -- redis-cli --scan"), "lock:report")
 	term.run("helm test locksidecar --namespace locksidecar") // it can be repeated
 
-	// The lock returns to the restarted container after a SIGKILL too.
+	// The pod with exec works under its lock.
 	s = s.inNamespace("default")
+	s.eventually(time.Minute, "c works", func() (bool, string) {
+		log := term.run("kubectl logs c --container=c || true")
+		return strings.Contains(log, "\nworking\n"), log
+	})
+	verify.Contains(t, "a request for the lock of c", term.run("kubectl exec a -- curl -sS -X POST localhost:5625/locks/backup"), `"holder":"default/c"`)
+
+	// The lock returns to the restarted container after a SIGKILL too.
 	s.eventually(time.Minute, "the container of a runs again", func() (bool, string) {
 		status := containerStatus(s.pod("a"), "a")
 		return status.RestartCount == 1 && status.State.Running != nil, asJSON(status)
