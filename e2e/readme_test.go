@@ -105,7 +105,7 @@ func TestReadmeCommands(t *testing.T) {
 		log := term.run("kubectl logs c --container=c || true")
 		return strings.Contains(log, "\nworking\n"), log
 	})
-	verify.Contains(t, "a request for the lock of c", term.run("kubectl exec a -- curl -sS -X POST localhost:5625/locks/backup"), `"holder":"default/c"`)
+	verify.Contains(t, "a request for the lock of c", term.run("kubectl exec a -- curl -sS -X POST localhost:5625/locks/backup"), `"pod":"default/c"`)
 
 	// The lock returns to the restarted container after a SIGKILL too.
 	s.eventually(time.Minute, "the container of a runs again", func() (bool, string) {
