@@ -11,16 +11,19 @@ const initContainerWarning = "does not wait for the init container migrate"
 func TestInitContainerWithUnboundLockCausesWarning(t *testing.T) {
 	c := installed(t, minimal())
 	for command, want := range map[string]bool{
-		"curl -X POST localhost:5625/locks/migration":             true,
-		"url=$LOCKSIDECAR_URL; curl -X POST $url/locks/migration": true,
-		"curl -fsSd wait=1m localhost:5625/locks/migration":       true,
-		"wget --post-data= localhost:5625/locks/migration":        true,
-		"curl -d renew=false localhost:5625/locks/migration":      true, // a shutdown releases it too
-		"/opt/locksidecar/locksidecar lock migration":             true,
-		"/opt/locksidecar/locksidecar exec migration -- migrate":  false,
-		"curl -N -d bind=connection localhost:5625/locks/leader":  false,
-		"curl -f localhost:5625/locks/report":                     false,
-		"rm /var/locks/app":                                       false,
+		"curl -X POST localhost:5625/locks/migration":                 true,
+		"url=$LOCKSIDECAR_URL; curl -X POST $url/locks/migration":     true,
+		"curl -fsSd wait=1m localhost:5625/locks/migration":           true,
+		"wget --post-data= localhost:5625/locks/migration":            true,
+		"curl -d renew=false localhost:5625/locks/migration":          true, // a shutdown releases it too
+		"/opt/locksidecar/locksidecar lock migration":                 true,
+		"/opt/locksidecar/locksidecar exec migration -- migrate":      false,
+		"curl -N -d bind=connection localhost:5625/locks/leader":      false,
+		"curl -f localhost:5625/locks/report":                         false,
+		"pg_isready -h postgres; curl -f localhost:5625/locks/m":      false,
+		`curl -N --json {"bind":"connection"} localhost:5625/locks/m`: false,
+		"curl -fsSXPOST localhost:5625/locks/migration":               true,
+		"rm /var/locks/app": false,
 	} {
 		t.Run(command, func(t *testing.T) {
 			text := "spec: {initContainers: [{name: migrate, command: [sh, -c], args: ['" + command + "']}]}"

@@ -41,7 +41,7 @@
     - name: init_clients
       expression: >-
         variables.pod.spec.?initContainers.orValue([]).filter(c, c.?restartPolicy.orValue("") != "Always" &&
-          {{- include "locksidecar.acquiresUnboundLock" (dict "port" .Values.api.port "except" "bind=connection") | nindent 10 }})
+          {{- include "locksidecar.acquiresUnboundLock" (dict "port" .Values.api.port "except" `bind\W+connection`) | nindent 10 }})
           .map(c, string(c.name))
   validations:
     - expression: variables.init_clients.size() == 0
