@@ -22,8 +22,10 @@ func TestBreakSaysWhichWorkStopsInTime(t *testing.T) {
 	c.want(0, "break k --yes", caution)
 
 	// Nobody works under a minimum hold, or after the user has confirmed the holder's exit.
+	// A program that reads JSON may have merged the two streams.
+	p.want(201, "held", "POST other?ttl=1h")
 	c.want(0, "exec --min-hold 1h paused -- true")
-	for _, line := range []string{"break k --dead --yes", "break paused --yes"} {
+	for _, line := range []string{"break k --dead --yes", "break paused --yes", "break other --yes -o json"} {
 		if got := c.want(0, line).Stderr.String(); strings.Contains(got, caution) {
 			t.Errorf("stderr of %s = %q, want no caution", line, got)
 		}
