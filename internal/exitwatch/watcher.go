@@ -119,7 +119,7 @@ func (w *Watcher) checkLocked() {
 // a restart of the container, a script that is refused can exit before its hook.
 func (w *Watcher) Renewing(key store.Key) {
 	if w.warningDue.CompareAndSwap(true, false) {
-		w.cfg.Log.Warn("release-on-exit: renewing an unbound lock, but no container is watched; check the postStart hook; if an earlier run left a lock behind, run locksidecar unlock KEY --force or delete the pod",
+		w.cfg.Log.Warn("release-on-exit: renewing an unbound lock, but no container is watched; check the postStart hook; in an init container, use locksidecar exec instead; if an earlier run left a lock behind, run locksidecar unlock KEY --force or delete the pod",
 			"key", key)
 	}
 }
