@@ -36,7 +36,7 @@ spec:
 
                 for step in $(seq 60); do
                   # Only a request tells the script that it has lost the lock, so keep each step under 2 s.
-                  # For a longer step, use locksidecar exec, as job.yaml does.
+                  # For a longer step, run the work under /opt/locksidecar/locksidecar exec instead.
                   curl -fsS -o /dev/null "$lock" || exit 1
                   echo "working on step $step"
                   run sleep 1 || exit 1 # replace with your work

@@ -9,7 +9,7 @@ metadata:
 spec:
   completions: 3
   parallelism: 3
-  backoffLimit: 2
+  backoffLimit: 2 # a lost lock counts as a failure too
   template:
     metadata:
       labels: {app: migrate, locksidecar.io/inject: "true"}
