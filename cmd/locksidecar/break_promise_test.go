@@ -21,6 +21,11 @@ func TestBreakSaysWhichWorkStopsInTime(t *testing.T) {
 	c.want(exitUsage, "break k", caution) // before the question, which has no answer
 	c.want(0, "break k --yes", caution)
 
+	for _, owner := range []string{"a", "b"} {
+		p.want(201, "held", "POST permits?limit=2&owner="+owner)
+	}
+	c.want(0, "break permits --all --yes", caution)
+
 	// Nobody works under a minimum hold, or after the user has confirmed the holder's exit.
 	// A program that reads JSON may have merged the two streams.
 	p.want(201, "held", "POST other?ttl=1h")

@@ -202,7 +202,9 @@ func TestReleaseOnExitWarnsOfOtherContainersWithUnboundLocks(t *testing.T) {
 		"curl -fsSd wait=1m localhost:5625/locks/migration":       true,
 		"wget --post-data= localhost:5625/locks/migration":        true,
 		"curl -f localhost:5625/locks/report":                     false,
-		"rm /var/locks/app":                                       false,
+		"http_post localhost:5625/locks/migration":                true,
+		"pg_isready -h postgres; curl -f localhost:5625/locks/m":  false,
+		"rm /var/locks/app": false,
 	} {
 		t.Run(command, func(t *testing.T) {
 			want := ""

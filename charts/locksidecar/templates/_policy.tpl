@@ -99,7 +99,8 @@ can show that. A command that matches the pattern .except does not count.
 {{- define "locksidecar.acquiresUnboundLock" -}}
 [(c.?command.orValue([]) + c.?args.orValue([])).join(" ")].all(text, !text.matches({{ toJson .except }}) &&
   (text.matches(r'locksidecar lock ') ||
-    text.contains("/locks/") && text.matches(r'LOCKSIDECAR_URL|:{{ .port }}\b') && text.matches(r'XPOST|(?i:\bpost\b)|--data|--json| -[a-zA-Z]*d\b')))
+    text.contains("/locks/") && text.matches(r'LOCKSIDECAR_URL|:{{ .port }}\b') &&
+      (text.lowerAscii().replace("postgres", "").contains("post") || text.matches(r'--data|--json| -[a-zA-Z]*d\b'))))
 {{- end }}
 
 {{/* A validation that fails if the key prefix .prefix keeps a $, unless .exempt is true. Both are CEL expressions. */}}
