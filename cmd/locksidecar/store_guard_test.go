@@ -50,6 +50,7 @@ func TestReadingCommandsSetNoGuard(t *testing.T) {
 			c.want(exitNotAcquired, "status --direct k")
 			c.want(1, "status --direct k --succeeded-within 1h")
 			c.want(0, "ls --direct --all")
+			c.want(exitNotAcquired, "break k --yes")
 			watch := c.start("watch", "--direct", "k")
 			watch.Await("free")
 			watch.Signal(syscall.SIGTERM)

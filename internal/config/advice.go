@@ -34,13 +34,10 @@ func (s Settings) Advise(description string, reason store.Reason) string {
 	return description + "; " + text
 }
 
-// restartGuardSteps leads to the manual. A sidecar whose restart guard was simply raised does not start.
-const restartGuardSteps = "to change the restart guard, follow docs/deploy/stores/redis.md#change-or-turn-off-the-restart-guard"
-
 // MaxTTLSource names the settings that a user must raise to allow a longer TTL.
 func (s Settings) MaxTTLSource() string {
 	if s.MaxTTL == s.RedisRestartGuard {
-		return "LOCKSIDECAR_REDIS_RESTART_GUARD, which no TTL may exceed; " + restartGuardSteps
+		return "LOCKSIDECAR_REDIS_RESTART_GUARD; raise it together with the TTL"
 	}
 	return "LOCKSIDECAR_MAX_TTL"
 }

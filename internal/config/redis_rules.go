@@ -101,12 +101,12 @@ func (l *loader) redisTimingRules() []rule {
 	return []rule{{
 		variables: []*variable{&env.MaxTTL, &env.RedisRestartGuard},
 		violated:  l.RedisRestartGuard > 0 && l.MaxTTL > l.RedisRestartGuard,
-		message:   "must not exceed a nonzero LOCKSIDECAR_REDIS_RESTART_GUARD, or a restarted server could grant a lock that is still held; " + restartGuardSteps,
+		message:   "must not exceed a nonzero LOCKSIDECAR_REDIS_RESTART_GUARD, or a restarted server could grant a lock that is still held; raise both",
 		got:       both(l.MaxTTL, l.RedisRestartGuard),
 	}, {
 		variables: []*variable{&env.DefaultTTL, &env.RedisRestartGuard},
 		violated:  l.RedisRestartGuard > 0 && l.DefaultTTL > l.RedisRestartGuard,
-		message:   "must not exceed a nonzero LOCKSIDECAR_REDIS_RESTART_GUARD; " + restartGuardSteps,
+		message:   "must not exceed a nonzero LOCKSIDECAR_REDIS_RESTART_GUARD; raise both",
 		got:       both(l.DefaultTTL, l.RedisRestartGuard),
 	}, {
 		variables: []*variable{&env.RedisNodeTimeout, &env.StoreTimeout},

@@ -57,6 +57,8 @@ const (
 
 	waitInGrants feature = 7 // waited_ms
 	schedules    feature = 7
+
+	longestGuard feature = 11 // sidecars may have different restart guards
 )
 
 func (v *version) has(f feature) bool { return v.number >= int(f) }

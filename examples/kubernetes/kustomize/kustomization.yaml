@@ -11,7 +11,7 @@ configMapGenerator:
   - name: locksidecar
     literals:
       - LOCKSIDECAR_REDIS_ADDRS=redis:6379
-      - LOCKSIDECAR_REDIS_RESTART_GUARD=30s # the same value in all sidecars that share locks
+      - LOCKSIDECAR_REDIS_RESTART_GUARD=30s # also the longest TTL
 images:
   - name: ghcr.io/locksidecar/locksidecar
     newName: locksidecar # the image that you built; see docs/deploy/install.md

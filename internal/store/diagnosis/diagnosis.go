@@ -72,7 +72,7 @@ const (
 	CheckRole         = "role"
 	CheckClockStep    = "clock_step" // within the last hour
 	CheckPermissions  = "permissions"
-	CheckRestartGuard = "restart_guard" // only other sidecars have set the guard
+	CheckRestartGuard = "restart_guard" // other sidecars have set a longer guard
 	CheckSameServer   = "same_server"   // two Redlock addresses lead to one server
 
 	CheckNotifications = "notifications" // they do not arrive, so waiters poll

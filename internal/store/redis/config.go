@@ -39,16 +39,16 @@ type Config struct {
 	MinReplicas int
 
 	// RestartGuard is how long a server that may have lost data grants no locks.
-	// Renewals and releases continue. With zero, the store obeys the guard of other
-	// sidecars, if it finds one.
+	// Renewals and releases continue. The store obeys a longer guard of other sidecars,
+	// if it finds one.
 	RestartGuard time.Duration
 
 	// AdoptedGuard records that guard. The stores of one Redlock share it. It may be nil.
 	AdoptedGuard *AdoptedGuard
 
-	// OnlyReads promises that the store is asked for no lock. It then does not turn the
-	// restart guard on.
-	OnlyReads bool
+	// NeverAcquires promises that the store is asked for no lock. It then neither turns the
+	// restart guard on nor raises it.
+	NeverAcquires bool
 
 	Log *slog.Logger
 }

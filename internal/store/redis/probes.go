@@ -15,7 +15,7 @@ var guardProbeSource = "-- guard_probe:\n" + readLua("guard_probe")
 // addGuardProbe adds a command whose reply is "ok" if the server supports the restart guard.
 // It returns nil if the guard is already set, or cannot be.
 func (s *Store) addGuardProbe(ctx context.Context, pipe goredis.Pipeliner) *goredis.Cmd {
-	if !s.config.adoptsGuard() {
+	if !s.config.lacksGuard() {
 		return nil
 	}
 

@@ -1,7 +1,8 @@
 -- Checks that the server would grant a lock, by running every command that locks need
 -- on a reserved key. The key does not exist afterwards.
 --
--- Replies: ok | rejected <command> <error> | see check_guard
+-- Replies: ok | rejected <command> <error> | see check_guard. The restart guard's period in ms
+-- follows, if it is known.
 
 local commands = {
   {'SET', lock_key, '', 'XX'}, -- first, so that a server without memory rejects it
@@ -27,4 +28,7 @@ for _, command in ipairs(commands) do
   end
 end
 
-return check_guard() or {id, now, 'ok'}
+local refusal, guard_ms = check_guard()
+local reply = refusal or {id, now, 'ok'}
+reply[#reply + 1] = guard_ms
+return reply
