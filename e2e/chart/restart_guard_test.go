@@ -7,49 +7,16 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-const guardChangeSteps = "docs/deploy/stores/redis.md#change-or-turn-off-the-restart-guard"
-
 func guarded(guard string) values { return minimal().with("redis.restartGuard", guard) }
 
-func TestNotesOnChangedRestartGuard(t *testing.T) {
-	const crash = "NEW PODS WITH ANOTHER VALUE DO NOT START"
-	const stillObeyed = "keep obeying"
-	redlock := func(guard string) values { return ciValues(t)["redlock"].with("redis.restartGuard", guard) }
-	inEnv := func(guard string) values {
-		return guarded("45s").with("extraEnv.LOCKSIDECAR_REDIS_RESTART_GUARD", guard)
-	}
-	named := func(guard string) values {
-		return leases().with("stores.a.addresses", []any{"a:6379"}).with("stores.a.restartGuard", guard)
-	}
-
-	for name, tt := range map[string]struct {
-		before, after values
-		want          string
-	}{
-		"longer":               {guarded("30s"), guarded("2m"), crash},
-		"shorter":              {guarded("1m 30s"), guarded("1m"), crash},
-		"in extraEnv":          {inEnv("30s"), inEnv("45s"), crash},
-		"in a named store":     {named("30s"), named("2m"), crash},
-		"Redlock's default":    {redlock(""), redlock("2m"), crash},
-		"to Redlock's default": {redlock("2m"), redlock(""), crash},
-		"step 1":               {guarded("30s"), guarded("0s"), stillObeyed},
-		"omitted":              {guarded("30s"), minimal(), stillObeyed},
-		"step 3":               {guarded("0s"), guarded("2m"), ""},
-		"step 4":               {guarded("2m"), guarded("2m").with("locks.ttl", "2m"), ""},
-		"turned on":            {minimal(), guarded("30s"), ""},
-		"another unit":         {guarded("60s"), guarded("1m"), ""},
-		"another database":     {guarded("30s"), guarded("2m").with("redis.db", 1), ""},
-	} {
-		files, err := helm(chartDir, tt.after, kube, install(t, chartDir, tt.before)...)
+func TestChangedRestartGuardAddsNothingToTheNotes(t *testing.T) {
+	before := install(t, chartDir, guarded("1m"))
+	for _, guard := range []string{"2m", "30s", "0s"} {
+		upgraded, err := helm(chartDir, guarded(guard), kube, before...)
 		verify.NoError(t, err)
-
-		notes := files[notesFile]
-		verify.Contains(t, name+": the notes", notes, guardChangeSteps)
-		for _, text := range []string{crash, stillObeyed} {
-			if want := text == tt.want; strings.Contains(notes, text) != want {
-				t.Errorf("%s: got notes\n%s\nwant %q in them: %t", name, notes, text, want)
-			}
-		}
+		fresh, err := helm(chartDir, guarded(guard), kube)
+		verify.NoError(t, err)
+		verify.Equal(t, "the notes of an upgrade to "+guard, upgraded[notesFile], fresh[notesFile])
 	}
 }
 
@@ -60,21 +27,25 @@ func TestNotesSayThatRestartGuardRefusesLongerTTLs(t *testing.T) {
 	}
 }
 
-func TestLongerTTLLeadsToStepsOnlyIfRestartGuardLimitsIt(t *testing.T) {
+func TestErrorsForALongerTTLNameTheValueThatLimitsIt(t *testing.T) {
 	const maxTTL = "extraEnv.LOCKSIDECAR_MAX_TTL"
+	const guardInEnv = "extraEnv.LOCKSIDECAR_REDIS_RESTART_GUARD"
+	named := leases().with("stores.a.addresses", []any{"a:6379"}).with("stores.a.restartGuard", "30s")
 	for name, tt := range map[string]struct {
-		v    values
-		want bool
+		v           values
+		store, want string
 	}{
-		"the restart guard":       {guarded("30s"), true},
-		"a maximum":               {minimal().with(maxTTL, "30s"), false},
-		"a maximum below a guard": {guarded("1h").with(maxTTL, "30s"), false},
+		"the restart guard":       {guarded("30s"), "default", "also raise redis.restartGuard"},
+		"in extraEnv":             {guarded("1h").with(guardInEnv, "30s"), "default", "also raise " + guardInEnv},
+		"in a named store":        {named, "a", "also raise stores.a.restartGuard"},
+		"a maximum":               {minimal().with(maxTTL, "30s"), "default", "LOCKSIDECAR_MAX_TTL"},
+		"a maximum below a guard": {guarded("1h").with(maxTTL, "30s"), "default", "LOCKSIDECAR_MAX_TTL"},
 	} {
-		denied := installed(t, tt.v).create(t, pod(t, "", "ttl", "2m")).denied
+		denied := installed(t, tt.v).create(t, pod(t, "", "ttl", "2m", "store", tt.store)).denied
 		_, refused := helm(chartDir, tt.v.with("locks.ttl", "2m"), kube)
 		for _, err := range []error{denied, refused} {
-			if err == nil || !strings.Contains(err.Error(), "30s") || strings.Contains(err.Error(), guardChangeSteps) != tt.want {
-				t.Errorf("%s: error = %v, want the maximum of 30s, with the steps: %t", name, err, tt.want)
+			if err == nil || !strings.Contains(err.Error(), "30s") || !strings.Contains(err.Error(), tt.want) {
+				t.Errorf("%s: error = %v, want the maximum of 30s and %q", name, err, tt.want)
 			}
 		}
 	}
