@@ -10,7 +10,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 )
 
-// Readers combine these examples on one Redis, whose sidecars must all have the same guard.
+// Readers combine these examples on one Redis, where a sidecar with a shorter guard would warn.
 func TestExamplesSetTheSameRestartGuard(t *testing.T) {
 	guard := regexp.MustCompile(`(?:redis\.restartGuard=|RESTART_GUARD=|RESTART_GUARD, value: )(\w+)`)
 	for _, file := range []string{

@@ -13,9 +13,9 @@ import (
 )
 
 func markedGuard(server *redistest.Server) time.Duration {
-	marker, _ := server.Get(markerKey)
-	guard, _ := parseMarker(marker)
-	return guard
+	text, _ := server.Get(markerKey)
+	m, _ := parseMarker(text)
+	return m.period
 }
 
 // onSingleAndSentinel runs test with a function that opens a store with the documented ACL.
@@ -81,19 +81,73 @@ func TestAdoptedGuardOutlastsAnOlderSnapshot(t *testing.T) {
 	}
 }
 
+func TestAdoptedGuardRaisesTheMarkerOfAStoreThatMissedIt(t *testing.T) {
+	t.Parallel()
+	for _, own := range []time.Duration{0, time.Minute} {
+		server := redistest.Start(t)
+		enableGuard(t, server)
+		s := open(t, Config{RestartGuard: own}, server)
+		verify.NoError(t, s.refreshAdoptedGuard(t.Context()))
+
+		server.Restart()
+		wantRecovering(t, open(t, Config{RestartGuard: time.Minute}, server))
+		verify.NoError(t, s.checkGuard(t.Context()))
+		verify.Equal(t, "the marker's guard", markedGuard(server), time.Hour)
+		verify.Equal(t, "the store's guard", s.guard(), time.Hour)
+	}
+}
+
 func TestLongestGuardOfTheRedlockServersIsAdopted(t *testing.T) {
 	t.Parallel()
-	servers := redistest.Config{}.StartMany(t, 2)
-	enableGuard(t, servers[0])
-	wantRecovering(t, open(t, Config{RestartGuard: time.Minute}, servers[1]))
-
+	servers := redistest.Config{}.StartMany(t, 3)
 	var log strings.Builder
 	config := Config{RestartGuard: time.Minute, AdoptedGuard: new(AdoptedGuard), Log: slog.New(slog.NewTextHandler(&log, nil))}
-	for _, server := range servers {
-		startIdle(t, open(t, config, server), server)
+	first := open(t, config, servers[0])
+	verify.NoError(t, first.checkGuard(t.Context()))
+	enableGuard(t, servers[1])
+	wantRecovering(t, open(t, Config{RestartGuard: time.Minute}, servers[2]))
+
+	for _, s := range []*Store{open(t, config, servers[1]), open(t, config, servers[2]), first} {
+		verify.NoError(t, s.checkGuard(t.Context()))
 	}
 	verify.Equal(t, "the adopted guard", config.guard(), time.Hour)
+	verify.Equal(t, "the guard of the server that was reached last", markedGuard(servers[2]), time.Hour)
 	verify.Equal(t, "lines in the log", strings.Count(log.String(), "\n"), 1)
+}
+
+func TestGuardIsShortenedWhileARedlockServerIsDown(t *testing.T) {
+	t.Parallel()
+	for _, own := range []time.Duration{0, time.Minute} {
+		servers := redistest.Config{}.StartMany(t, 2)
+		config := Config{RestartGuard: own, AdoptedGuard: new(AdoptedGuard)}
+		var nodes []*Store
+		for i, server := range servers {
+			enableGuard(t, server)
+			nodes = append(nodes, open(t, config, server))
+			verify.NoError(t, nodes[i].checkGuard(t.Context()))
+		}
+
+		servers[1].Kill()
+		servers[0].Do("SET", markerKey, "off")
+		verify.NoError(t, nodes[0].checkGuard(t.Context()))
+		servers[1].Restart()
+		verify.NoError(t, nodes[1].checkGuard(t.Context()))
+		verify.Equal(t, "the guard of the restarted server", markedGuard(servers[1]), own)
+	}
+}
+
+func TestIdleStoreFollowsTheStepsThatShortenTheGuard(t *testing.T) {
+	onSingleAndSentinel(t, func(t *testing.T, server *redistest.Server, withGuard func(time.Duration) *Store) {
+		enableGuard(t, server)
+		s := withGuard(time.Minute)
+		startIdle(t, s, server)
+		verify.Equal(t, "the adopted guard", s.guard(), time.Hour)
+
+		server.Do("SET", markerKey, "off")
+		server.Do("PUBLISH", markerKey, "off")
+		verify.Eventually(t, "the guard is shortened", func() bool { return s.guard() == time.Minute })
+		wantNoWarning(t, s, diagnosis.CheckRestartGuard)
+	})
 }
 
 func TestEqualGuardsNeedNoReadAndRaiseNoWarning(t *testing.T) {

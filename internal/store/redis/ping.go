@@ -31,8 +31,8 @@ func (s *Store) Ping(ctx context.Context) error {
 
 func (s *Store) pingMaster(ctx context.Context, master *server) error {
 	r, err := s.call(ctx, request{script: pingScript, keys: s.pingKeys(master)})
-	if period, known := r.guardPeriod(); known {
-		s.raiseAdoptedGuard(period) // a command can end before probeGuard has a reply
+	if m, ok := r.marker(); ok {
+		s.raiseAdoptedGuard(m) // a command can end before probeGuard has a reply
 	}
 	if err != nil {
 		return err

@@ -1,8 +1,8 @@
 -- Checks that the server would grant a lock, by running every command that locks need
 -- on a reserved key. The key does not exist afterwards.
 --
--- Replies: ok | rejected <command> <error> | see check_guard. The restart guard's period in ms
--- follows, if it is known.
+-- Replies: ok | rejected <command> <error> | see check_guard. The restart guard's marker follows,
+-- if check_guard returns it.
 
 local commands = {
   {'SET', lock_key, '', 'XX'}, -- first, so that a server without memory rejects it
@@ -28,7 +28,7 @@ for _, command in ipairs(commands) do
   end
 end
 
-local refusal, guard_ms = check_guard()
+local refusal, marker = check_guard()
 local reply = refusal or {id, now, 'ok'}
-reply[#reply + 1] = guard_ms
+reply[#reply + 1] = marker
 return reply
