@@ -81,9 +81,10 @@ func TestBoundScriptHoldsLockDuringCleanup(t *testing.T) {
 				t.Fatal(err)
 			}
 
+			// A signal to the group reaches the command twice. In dash, a second run of the trap can
+			// end the loop of the first.
 			script := start(t, p, "shell/bound.sh", "report", "sh", "-c", `
-				again=
-				cleanup() { [ -z "$again" ] || return; again=1; echo cleaning; while [ -e "$0" ]; do sleep 0.05; done; exit 3; }
+				cleanup() { trap '' TERM HUP; echo cleaning; while [ -e "$0" ]; do sleep 0.05; done; exit 3; }
 				trap cleanup TERM HUP
 				echo runs
 				while :; do sleep 0.05; done`, busy)
