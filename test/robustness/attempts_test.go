@@ -36,6 +36,7 @@ func TestAttempts(t *testing.T) {
 }
 
 func testAttempts(t *testing.T, store storeKind, seed uint64) {
+	timing := watchTiming(t)
 	var logs []*startLog
 	s, _ := jobScenario(store, seed)
 	s.workloads = []workload{{name: "attempts", start: func(b *testbed) { logs = b.startFailingJobs() }}}
@@ -50,7 +51,9 @@ func testAttempts(t *testing.T, store storeKind, seed uint64) {
 				t.Errorf("the tick %s started %d times, want at most %d", tick, starts, log.limit)
 			}
 		}
-		verify.Equal(t, "two ticks have used all their attempts", log.isSufficient(), true)
+		if !log.isSufficient() {
+			timing.errorf("starts = %v, want two ticks with %d", log.starts(), log.limit)
+		}
 	}
 	if len(h.Crashes)+len(h.Leftovers) > 0 {
 		t.Errorf("crashes = %q, leftovers = %q, want none", h.Crashes, h.Leftovers)

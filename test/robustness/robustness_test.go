@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	takeTurns()
-	code := m.Run()
+	code := runWithRepeats(m)
 	if !checkTotals() {
 		code = 1
 	}
@@ -123,6 +123,7 @@ func TestFixedSeedsCoverEveryFaultAndWorkload(t *testing.T) {
 }
 
 func testScenario(t *testing.T, s scenario) {
+	timing := watchTiming(t)
 	t.Log(s)
 	defer func() {
 		if t.Failed() {
@@ -142,11 +143,22 @@ func testScenario(t *testing.T, s scenario) {
 		logged[w.KeyPrefix] = true
 	}
 	for _, check := range history.Checks {
-		if found := check.Run(h); len(found) > 0 {
-			t.Errorf("%s seed %d violates %s (1 of %d): %s\n%s",
-				s.store.Name, s.seed, check.Name, len(found), found[0].Message, h.Timeline(found[0]))
-		}
+		reportViolations(t, timing, h, check)
 	}
+}
+
+// reportViolations reports one violation of a check. It prefers one that does not depend on speed.
+func reportViolations(t *testing.T, timing *timingFailures, h history.History, check history.Check) {
+	found := check.Run(h)
+	if len(found) == 0 {
+		return
+	}
+
+	shown, errorf := found[0], timing.errorf
+	if i := slices.IndexFunc(found, func(v history.Violation) bool { return !v.DependsOnSpeed }); i >= 0 {
+		shown, errorf = found[i], t.Errorf
+	}
+	errorf("%s violates %s (1 of %d): %s\n%s", t.Name(), check.Name, len(found), shown.Message, h.Timeline(shown))
 }
 
 // forEachStore runs test in a subtest for each store in ROBUSTNESS_STORES. The scenarios of one

@@ -39,8 +39,19 @@ var Checks = []Check{
 type Violation struct {
 	Message string
 	Claims  []Claim // involved, all of one key; may be empty
+
+	// DependsOnSpeed means that a correct sidecar on a busy machine can cause the violation.
+	// It is never set for a safety property.
+	DependsOnSpeed bool
 }
 
 func violation(claims []Claim, format string, args ...any) Violation {
 	return Violation{Message: fmt.Sprintf(format, args...), Claims: claims}
+}
+
+// timingViolation returns a violation that depends on speed.
+func timingViolation(claims []Claim, format string, args ...any) Violation {
+	v := violation(claims, format, args...)
+	v.DependsOnSpeed = true
+	return v
 }

@@ -22,7 +22,7 @@ func checkHalfClose(h History) (found []Violation) {
 		}
 		took := closing.End.Sub(closing.Start)
 		if took > limit && h.faultsDuring(c, closing.widen(recoveryTime, 0)).impact() == Harmless {
-			found = append(found, violation([]Claim{c}, "the connection of claim %d stayed open for %v after a half-close", c.ID, took))
+			found = append(found, timingViolation([]Claim{c}, "the connection of claim %d stayed open for %v after a half-close", c.ID, took))
 		}
 	}
 	return found
@@ -49,7 +49,7 @@ func checkReset(h History) []Violation {
 	if len(renewed) < 3 || len(renewed) <= total/2 {
 		return nil
 	}
-	return []Violation{violation(renewed[:1], "%d of %d locks were renewed after a reset, without a client", len(renewed), total)}
+	return []Violation{timingViolation(renewed[:1], "%d of %d locks were renewed after a reset, without a client", len(renewed), total)}
 }
 
 // dependsOnReference reports whether a lock is renewed only once a client refers to it.

@@ -46,7 +46,9 @@ func checkLossReports(h History) (found []Violation) {
 			}
 			logged := report.lossesOf(c)
 			if problem := h.judgeLossReport(c, logged); problem != "" {
-				found = append(found, violation([]Claim{c}, "claim %d %s; logged: %+v", c.ID, problem, logged))
+				v := violation([]Claim{c}, "claim %d %s; logged: %+v", c.ID, problem, logged)
+				v.DependsOnSpeed = c.mayDisagreeOnExpiry(logged)
+				found = append(found, v)
 			}
 		}
 	}
@@ -90,6 +92,12 @@ func (h History) judgeLossReport(c Claim, logged []LoggedLoss) string {
 		return "met nothing that explains its cause"
 	}
 	return ""
+}
+
+// mayDisagreeOnExpiry reports whether a delay can explain a wrong report. exec and its sidecar each
+// decide whether a renewal came in time, so either can be alone in seeing an expiry.
+func (c Claim) mayDisagreeOnExpiry(logged []LoggedLoss) bool {
+	return c.Exec && (len(logged) == 0 || len(logged) == 1 && logged[0].Cause == "expired")
 }
 
 // isNearFault reports whether a fault other than a break has met a claim, or has just preceded it.

@@ -69,7 +69,7 @@ func checkWorkload(h History) (found []Violation) {
 				want = 0
 			}
 			if counts[count] < want {
-				found = append(found, violation(nil, "the keys %s* had %d %s, want at least %d", w.KeyPrefix, counts[count], count, want))
+				found = append(found, timingViolation(nil, "the keys %s* had %d %s, want at least %d", w.KeyPrefix, counts[count], count, want))
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func checkFaults(h History) (found []Violation) {
 
 	for _, proxy := range slices.Sorted(maps.Keys(messages)) {
 		if messages[proxy] == 0 {
-			found = append(found, violation(nil, "the faults of the %s affected no message", proxy))
+			found = append(found, timingViolation(nil, "the faults of the %s affected no message", proxy))
 		}
 	}
 	return found
