@@ -60,6 +60,12 @@ func (g guardedStore) do(command ...any) {
 	}
 }
 
+func (g guardedStore) restart() {
+	for _, master := range g.masters {
+		master.Restart()
+	}
+}
+
 func (g guardedStore) awaitPeriod(period time.Duration) {
 	g.t.Helper()
 	for _, master := range g.masters {
@@ -68,6 +74,21 @@ func (g guardedStore) awaitPeriod(period time.Duration) {
 			fields := strings.Fields(marker)
 			return len(fields) == 3 && fields[1] == fmt.Sprint(period.Milliseconds()) &&
 				strings.Contains(fmt.Sprint(master.Do("INFO", "server")), fields[0])
+		})
+	}
+}
+
+// awaitProbe waits until a sidecar with an adopted guard has probed each master since its restart,
+// which takes up to 2 s. The sidecar's scripts then get the new run ID after the period.
+func (g guardedStore) awaitProbe(p pod) {
+	g.t.Helper()
+	for _, master := range g.masters {
+		master.Do("CONFIG", "SET", "slowlog-log-slower-than", "0")
+		marker, _ := master.Get("lock:#guard")
+		fields := strings.Fields(marker)
+		verify.Eventually(g.t, "the sidecar sends the new run ID", func() bool {
+			p.request("POST /locks/probe")
+			return strings.Contains(fmt.Sprint(master.Do("SLOWLOG", "GET", "128")), fields[1]+" "+fields[0])
 		})
 	}
 }
@@ -113,9 +134,7 @@ func TestShorterRestartGuardObeysTheLongerOneAfterADataLoss(t *testing.T) {
 
 		raised.Signal(syscall.SIGSTOP)
 		defer raised.Signal(syscall.SIGCONT)
-		for _, master := range g.masters {
-			master.Restart()
-		}
+		g.restart()
 		g.awaitPeriod(2 * time.Hour)
 		g.elapse(time.Hour)
 		old.await(503, "store_recovering", "POST long")
@@ -128,9 +147,7 @@ func TestRestartGuardIsRaisedAgainWithoutARequest(t *testing.T) {
 	onEachGuardedStore(t, func(t *testing.T, g guardedStore) {
 		raised := g.startFirst(2 * time.Hour)
 		raised.Signal(syscall.SIGSTOP)
-		for _, master := range g.masters {
-			master.Restart()
-		}
+		g.restart()
 		old := g.start(time.Hour)
 		g.awaitPeriod(time.Hour)
 
@@ -165,6 +182,33 @@ func TestRestartGuardIsRolledBackAndShortened(t *testing.T) {
 		g.do("FLUSHALL")
 		b.want(503, "store_recovering", "POST k")
 		g.awaitPeriod(time.Hour)
+	})
+}
+
+// The restored marker looks like an operator's. The real one follows right after the restart,
+// because that is when a long guard stops all new locks.
+func TestRestartGuardOutlastsASnapshotWithOffAndIsThenShortened(t *testing.T) {
+	onEachGuardedStore(t, func(t *testing.T, g guardedStore) {
+		g.do("SET", "lock:#guard", "off")
+		g.do("SAVE")
+		raised := g.startFirst(2 * time.Hour)
+		raised.awaitGrant("long?ttl=2h")
+		old := g.start(time.Hour)
+		old.Await(twoHoursAdvice)
+		raised.Kill()
+
+		g.restart()
+		g.awaitPeriod(2 * time.Hour)
+		g.elapse(time.Hour)
+		old.await(503, "store_recovering", "POST long")
+
+		g.awaitProbe(old)
+		g.do("SET", "lock:#guard", "off")
+		g.do("PUBLISH", "lock:#guard", "off")
+		old.Await("the restart guard was shortened")
+		g.awaitPeriod(time.Hour)
+		g.elapse(time.Hour)
+		old.awaitGrant("long")
 	})
 }
 
