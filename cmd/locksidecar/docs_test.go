@@ -62,10 +62,14 @@ func TestDocumentedRedisCommandsHideTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	_, section, _ := strings.Cut(string(page), "### Inspect a lock with redis-cli")
 	_, port, _ := strings.Cut(r.Addr(), ":")
 	var out []byte
-	for _, line := range regexp.MustCompile(`(?m)^redis-cli (.*)`).FindAllSubmatch(page, -1) {
-		output, _ := exec.CommandContext(t.Context(), "sh", "-c", "redis-cli -p "+port+" "+string(line[1])).CombinedOutput()
+	for _, line := range regexp.MustCompile(`(?m)^redis-cli (.*)`).FindAllStringSubmatch(section, -1) {
+		output, err := exec.CommandContext(t.Context(), "sh", "-c", "redis-cli -p "+port+" "+line[1]).CombinedOutput()
+		if err != nil {
+			t.Errorf("%s: %v\n%s", line[0], err, output)
+		}
 		out = append(out, output...)
 	}
 	if names := strings.Count(string(out), "ls1/"); names != 2 || regexp.MustCompile(`[A-Z2-7]{26}`).Match(out) {
