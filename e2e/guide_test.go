@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -25,31 +24,17 @@ func newRedisReader(t *testing.T, name string) terminal {
 	s.loadExampleImages()
 	s.useDedicatedRedis("--save", "", "--requirepass", redisPassword)
 
+	clone, err := filepath.Abs("..")
+	verify.NoError(t, err)
 	dir := t.TempDir()
 	verify.NoError(t, errors.Join(
 		os.CopyFS(filepath.Join(dir, "charts"), os.DirFS("../charts")),
 		os.CopyFS(filepath.Join(dir, "examples/kubernetes"), os.DirFS(examples)),
+		os.WriteFile(filepath.Join(dir, "Makefile"), []byte("image:\n\t$(MAKE) -C '"+clone+"' image\n"), 0o600),
 		os.WriteFile(filepath.Join(dir, "password"), []byte(redisPassword+"\n"), 0o600),
 	))
 
 	return newTerminal(s, dir)
-}
-
-// Only the address in the guide's commands is replaced. The reader has tried the README first.
-func TestRedisChartAsDocumented(t *testing.T) {
-	skipIfShort(t)
-	term := newRedisReader(t, "guide-chart")
-	defer term.run("kubectl delete --ignore-not-found --cascade=foreground deployment/worker secret/locksidecar-redis" + uninstallChart)
-	term.run(regexp.MustCompile(`helm install (.*\\\n)*.*`).FindString(commandsOf(t, "../README.md", "## On Kubernetes")) + "\nhelm status locksidecar --namespace locksidecar")
-
-	out := term.run(strings.ReplaceAll(commandsOf(t, kubernetesGuide, "## The Helm chart"), "redis.example.com:6379", term.redis))
-	verify.Contains(t, "the notes", out, "restart guard of 30s")
-	if strings.Contains(out, redisPassword) {
-		t.Errorf("the commands printed the password:\n%s", out)
-	}
-
-	term.run("kubectl apply -f examples/kubernetes/curl.yaml")
-	term.inNamespace("default").awaitLog("worker", "working on step", 1)
 }
 
 // The manifest runs unmodified in a restricted namespace, for a user without other permissions.
@@ -94,7 +79,7 @@ func TestLeasesAsDocumented(t *testing.T) {
 		kubectl delete leases --all` + uninstallChart)
 
 	term.run(commandsOf(t, kubernetesGuide, "## Without Redis"))
-	for line := range strings.Lines(blocksOf(t, kubernetesGuide, "### One manifest", "console")) {
+	for line := range strings.Lines(blocksOf(t, kubernetesGuide, "### One manifest", "console")[0]) {
 		if command, ok := strings.CutPrefix(line, "$ "); ok {
 			term.run(command)
 		}

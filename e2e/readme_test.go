@@ -2,86 +2,13 @@ package e2e
 
 import (
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
-
-// commandsOf returns the shell commands in one section of a page.
-func commandsOf(t *testing.T, page, heading string) string {
-	t.Helper()
-	return blocksOf(t, page, heading, "sh")
-}
-
-// blocksOf joins the code blocks of one language in one section of a page.
-func blocksOf(t *testing.T, page, heading, language string) (code string) {
-	t.Helper()
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	_, section, _ := strings.Cut(string(text), "\n"+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n##")
-	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		code += block[1]
-	}
-	if code == "" {
-		t.Fatalf("%s has no %s block under %q", page, language, heading)
-	}
-	return code
-}
-
-// terminal runs scripts as a reader of the manual would, with the cluster's current context.
-type terminal struct {
-	*scenario
-	workDir, tools string
-}
-
-func newTerminal(s *scenario, workDir string) terminal {
-	s.Helper()
-	tools := s.buildTools(map[string]string{"helm": "helm.sh/helm/v4/cmd/helm", "kind": "sigs.k8s.io/kind", "kubectl": "./kubectl"})
-	return terminal{s, workDir, tools}
-}
-
-// run runs a script, which must succeed, and returns its output. It also works in a clean-up.
-func (term terminal) run(script string) string {
-	term.Helper()
-	command := exec.Command("bash", "-euxo", "pipefail", "-c", script)
-	command.Dir = term.workDir
-	command.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(term.tools, "kubeconfig"), "KIND_CLUSTER_NAME="+term.name,
-		"PATH="+term.tools+string(os.PathListSeparator)+os.Getenv("PATH"))
-	out, err := command.CombinedOutput()
-	if err != nil {
-		term.Fatalf("%v:\n%s", err, out)
-	}
-	return string(out)
-}
-
-// follow runs the commands of a transcript. Each must print what the page shows after it,
-// where an ellipsis stands for part of a line. The exit code is ignored, because the page
-// also shows failures, and a command that kills its own container may not finish.
-func (term terminal) follow(transcript string) {
-	term.Helper()
-	for step := range strings.SplitSeq(strings.TrimPrefix(transcript, "$ "), "\n$ ") {
-		command, shown, _ := strings.Cut(step, "\n")
-		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(shown)), "…", ".*")
-		if out := term.run("set +ex\n" + command + "\ntrue"); !regexp.MustCompile(pattern).MatchString(out) {
-			term.Fatalf("%s printed\n%s\nthe page shows\n%s", command, out, shown)
-		}
-	}
-}
-
-// uninstallChart removes the release that the manual installs.
-const uninstallChart = `
-	helm uninstall locksidecar --namespace locksidecar --ignore-not-found --wait
-	kubectl delete --ignore-not-found namespace locksidecar`
 
 // TestReadmeCommands runs the README's Kubernetes commands in a shell. Test images
 // stand in for the images that the commands do not build.
@@ -90,17 +17,25 @@ func TestReadmeCommands(t *testing.T) {
 	s := getCluster(t).newScenario(t, "readme")
 	s.loadExampleImages()
 	term := newTerminal(s, "..")
-	defer term.run(`
-		kubectl delete --ignore-not-found pod/a pod/b pod/c
+	guide, err := os.ReadFile(kubernetesGuide)
+	verify.NoError(t, err)
+	deletePods := regexp.MustCompile("`(kubectl delete [^`]*pod/a[^`]*)`").FindStringSubmatch(string(guide))[1]
+	defer term.run(deletePods + `
 		kubectl delete --ignore-not-found -f examples/kubernetes/redis.yaml` + uninstallChart)
 
-	term.run(commandsOf(t, "../README.md", "## On Kubernetes"))
-	term.follow(blocksOf(t, "../README.md", "## On Kubernetes", "console"))
+	blocks := blocksOf(t, "../README.md", "## On Kubernetes", "sh")
+	term.run(blocks[0] + blocks[1])
+	term.follow(blocksOf(t, "../README.md", "## On Kubernetes", "console")[0])
+	term.run("kubectl apply -f examples/kubernetes/curl.yaml") // which the README recommends next
+	term.run(blocks[2])
+
+	s = s.inNamespace("default")
+	s.awaitLog("worker", "working on step", 1)
 	verify.Contains(t, "the keys in Redis", term.run("kubectl exec deploy/redis -- redis-cli --scan"), "lock:report")
+	term.run("kubectl delete --cascade=foreground deployment/worker")
 	term.run("helm test locksidecar --namespace locksidecar") // it can be repeated
 
 	// The pod with exec works under its lock.
-	s = s.inNamespace("default")
 	s.eventually(time.Minute, "c works", func() (bool, string) {
 		log := term.run("kubectl logs c --container=c || true")
 		return strings.Contains(log, "\nworking\n"), log
@@ -112,6 +47,7 @@ func TestReadmeCommands(t *testing.T) {
 		status := containerStatus(s.pod("a"), "a")
 		return status.RestartCount == 1 && status.State.Running != nil, asJSON(status)
 	})
+	term.run("kubectl exec b -- curl -fsS -d wait=10s localhost:5625/locks/report")
 	s.signal("b", "b", "KILL")
 	const acquire = "kubectl exec a -- curl -fsS -d wait=10s localhost:5625/locks/report"
 	term.run(acquire)
@@ -129,35 +65,4 @@ func TestReadmeCommands(t *testing.T) {
 		}
 		return strings.Contains(out, "store_recovering"), out
 	})
-}
-
-// toolsMutex keeps parallel scenarios from writing the same files at once.
-var toolsMutex sync.Mutex
-
-// buildTools builds Go commands into a directory that scenarios share, writes the
-// cluster's kubeconfig there, and returns the directory.
-func (s *scenario) buildTools(packages map[string]string) string {
-	s.Helper()
-	toolsMutex.Lock()
-	defer toolsMutex.Unlock()
-
-	dir := filepath.Join(s.kindCluster.dir, "tools")
-	for name, pkg := range packages {
-		build := exec.CommandContext(s.ctx(), "go", "build", "-o", filepath.Join(dir, name), pkg)
-		if text, err := build.CombinedOutput(); err != nil {
-			s.Fatalf("go build %s: %v\n%s", pkg, err, text)
-		}
-	}
-
-	if _, err := os.Stat(filepath.Join(dir, "kubeconfig")); err == nil {
-		return dir // another scenario may be reading it
-	}
-	config, err := s.provider.KubeConfig(s.name, false)
-	if err != nil {
-		s.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "kubeconfig"), []byte(config), 0o600); err != nil {
-		s.Fatal(err)
-	}
-	return dir
 }

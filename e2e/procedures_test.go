@@ -1,0 +1,266 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/yaml"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+const (
+	chartPage    = "../docs/chart.md"
+	redisPage    = "../docs/deploy/stores/redis.md"
+	guardHeading = "### Change or turn off the restart guard"
+	moveHeading  = "## Change the store"
+
+	guardSetting  = "LOCKSIDECAR_REDIS_RESTART_GUARD"
+	prefixSetting = "LOCKSIDECAR_KEY_PREFIX"
+)
+
+// Each step runs the blocks of a page with only their placeholders filled in. A step must not
+// wait or check between two commands of a procedure, because that could hide a fault of the page.
+func TestProceduresAsDocumented(t *testing.T) {
+	skipIfShort(t)
+	term := newRedisReader(t, "procedures")
+	defer term.run("kubectl delete --ignore-not-found --cascade=foreground deployment/worker deployment/exec deployment/idle secret/locksidecar-redis" + uninstallChart)
+	o := newOperator(term)
+	o.install()
+
+	for _, step := range []struct {
+		name string
+		run  func(operator)
+	}{
+		{"raise", operator.raiseGuard},
+		{"rollback", operator.rollBack},
+		{"shorten", operator.shortenGuard},
+		{"rotate", operator.rotatePassword},
+		{"move", operator.moveLocks},
+		{"upgrade", operator.upgrade},
+		{"uninstall", operator.uninstall},
+		{"move a manifest", operator.moveManifest},
+	} {
+		passed := t.Run(step.name, func(t *testing.T) {
+			o := o
+			o.scenario = o.forSubtest(t)
+			start := time.Now()
+			step.run(o)
+			o.checkMutualExclusion()
+			t.Logf("%d turns, and a longest pause of %s", len(o.holdsSince(start)), o.longestPauseSince(start).Round(time.Millisecond))
+		})
+		if !passed {
+			return
+		}
+	}
+}
+
+// operator works in the namespace "default", with the Deployments "worker" (curl) and "exec".
+type operator struct {
+	terminal
+	home      string // the namespace of Redis and the journal
+	redisHost string // for redis-cli -h, outside the cluster
+}
+
+func newOperator(term terminal) operator {
+	h := newHelm(term.scenario)
+	port := h.kubectl("expose", "pod/redis", "--name=outside", "--port=6379", "--type=NodePort", "--output=jsonpath={.spec.ports[0].nodePort}")
+	o := operator{term, term.namespace, term.pod("redis").Status.HostIP + " -p " + port}
+	o.scenario = o.inNamespace("default")
+	return o
+}
+
+func (o operator) blocks(page, heading string) []string {
+	o.Helper()
+	blocks := blocksOf(o.T, page, heading, "sh")
+	addresses := strings.NewReplacer("redis.example.com:6379", o.redis, "redis.example.com", o.redisHost)
+	for i, block := range blocks {
+		blocks[i] = addresses.Replace(block)
+	}
+	return blocks
+}
+
+// forExec and forBoth fill in the workloads of a block.
+func forExec(block string) string {
+	return strings.ReplaceAll(block, "deployment/worker", "deployment/exec")
+}
+
+func forBoth(block string) string {
+	return strings.ReplaceAll(block, "deployment/worker", "deployment/worker deployment/exec")
+}
+
+// cli returns a redis-cli command with the password in the file "password".
+func (o operator) cli(arguments string) string {
+	return `REDISCLI_AUTH="$(cat password)" redis-cli -e -h ` + o.redisHost + " " + arguments
+}
+
+// The reader has tried the README first.
+func (o operator) install() {
+	o.run(regexp.MustCompile(`helm install (.*\\\n)*.*`).FindString(commandsOf(o.T, "../README.md", "## On Kubernetes")) + "\nhelm status locksidecar --namespace locksidecar")
+	out := o.run(o.blocks(kubernetesGuide, "## The Helm chart")[0])
+	verify.Contains(o.T, "the notes", out, "restart guard of 30s")
+	if strings.Contains(out, redisPassword) {
+		o.Errorf("the commands printed the password:\n%s", out)
+	}
+
+	o.inNamespace(o.home).deployTurns("worker", curlTurns, map[string]string{"locksidecar.io/release-on-exit": "app"})
+	o.inNamespace(o.home).deployTurns("exec", execTurns, map[string]string{"locksidecar.io/bin": "true"})
+	o.wantSetting(o.awaitTurns("worker", "exec"), guardSetting, "30s")
+}
+
+func (o operator) raiseGuard() {
+	o.run(o.blocks(redisPage, guardHeading)[0])
+	o.wantSetting(o.awaitTurns("worker"), guardSetting, "1m")
+	o.wantSetting(o.awaitTurns("exec"), guardSetting, "30s")
+	o.run("kubectl rollout restart deployment/exec")
+	o.wantSetting(o.awaitTurns("worker", "exec"), "LOCKSIDECAR_DEFAULT_TTL", "1m")
+
+	restarted := time.Now()
+	o.inNamespace(o.home).signal("redis", "redis", "KILL")
+	o.awaitTurns("worker", "exec")
+	if pause := o.longestPauseSince(restarted); pause < 59*time.Second {
+		o.Errorf("work paused for %s after the restart of Redis, want the new period of a minute", pause)
+	}
+}
+
+// Only "worker" returns to the shorter value. The chart ends with the longer one again.
+func (o operator) rollBack() {
+	start := time.Now()
+	o.run("helm rollback locksidecar --namespace locksidecar; sleep 5; kubectl rollout restart deployment/worker") // see chart.md#injection
+	pods := o.awaitTurns("worker")
+	o.wantSetting(pods, guardSetting, "30s")
+	o.awaitSidecarLog(pods[0].Name, "Redis has a restart guard of 1m")
+	o.wantNoPauseSince(start)
+	o.run("helm rollback locksidecar --namespace locksidecar")
+}
+
+func (o operator) shortenGuard() {
+	blocks := o.blocks(redisPage, guardHeading)
+	o.run(forBoth(blocks[1]))
+	o.run(blocks[2])
+
+	pods := o.awaitTurns("worker", "exec")
+	o.wantSetting(pods, guardSetting, "30s")
+	verify.Contains(o.T, "the restart guard in Redis", o.run(o.cli("GET 'lock:#guard'")), " 30000 ")
+	for _, pod := range pods {
+		o.awaitSidecarLog(pod.Name, "the restart guard was shortened")
+		o.eventually(90*time.Second, "the warning of "+pod.Name+" has ended", func() (bool, string) {
+			metrics, err := o.client.CoreV1().Pods(o.namespace).ProxyGet("http", pod.Name, "5626", "/metrics", nil).DoRaw(o.ctx())
+			return err == nil && !strings.Contains(string(metrics), `locksidecar_warnings{check="restart_guard"} 1`), fmt.Sprint(err)
+		})
+	}
+}
+
+func (o operator) rotatePassword() {
+	start := time.Now()
+	o.run(`echo 'new "pa$$" %s' >new-password`)
+	for _, block := range o.blocks(chartPage, "### Rotate a Redis password") {
+		o.run(block)
+	}
+
+	out, _ := o.try(o.cli("PING"))
+	verify.Contains(o.T, "the reply to the old password", out, "WRONGPASS")
+	o.run("mv new-password password; " + o.cli("CLIENT KILL USER default"))
+	o.awaitTurns("worker", "exec")
+	o.wantNoPauseSince(start)
+	o.run("helm test locksidecar --namespace locksidecar --logs")
+}
+
+func (o operator) moveLocks() {
+	blocks := o.blocks(chartPage, moveHeading)
+	o.endGuard("lock:shop:")
+	until := o.startLongTurn()
+	o.run(blocks[0])
+	o.run(forExec(blocks[0]))
+	out := o.run(forBoth(blocks[1]))
+
+	pods := o.awaitTurns("worker", "exec")
+	o.wantSetting(pods, prefixSetting, "lock:shop:")
+	o.wantLongTurn(until)
+	verify.AtLeast(o.T, "listed pods and policies with the new store", strings.Count(out, pods[0].Labels["locksidecar.io/store"]), len(pods)+1)
+}
+
+func (o operator) upgrade() {
+	start := time.Now()
+	blocks := o.blocks(kubernetesGuide, "## Upgrade")
+	o.run(strings.ReplaceAll(forBoth(blocks[0]), "VERSION", "next"))
+	verify.Contains(o.T, "the workloads", o.run(blocks[1]), "Deployment default/exec\nDeployment default/worker\n")
+
+	for _, pod := range o.awaitTurns("worker", "exec") {
+		verify.Equal(o.T, "the sidecar's image in "+pod.Name, pod.Spec.InitContainers[0].Image, "locksidecar:next")
+	}
+	o.wantNoPauseSince(start)
+}
+
+func (o operator) uninstall() {
+	const idle = "trap 'exit 0' TERM; sleep 3600 & wait"
+	o.inNamespace(o.home).deployTurns("idle", idle, map[string]string{"locksidecar.io/release-on-exit": "app"})
+	o.run("kubectl rollout status deployment/idle")
+	o.run(strings.ReplaceAll(forBoth(o.blocks(kubernetesGuide, "## Uninstall")[0]), "APP", "idle"))
+
+	for _, pod := range slices.Concat(o.podsOf("worker"), o.podsOf("exec"), o.podsOf("idle")) {
+		if len(pod.Spec.InitContainers) > 0 && pod.Status.Phase == corev1.PodRunning {
+			o.Errorf("%s still runs with a sidecar", pod.Name)
+		}
+	}
+	o.run("kubectl rollout status --timeout=1m deployment/idle")
+	o.awaitInjection("")
+}
+
+func (o operator) moveManifest() {
+	o.editManifest("lock:")
+	o.run("kubectl apply -f examples/kubernetes/curl-without-chart.yaml")
+	o.awaitTurns("worker")
+
+	blocks := o.blocks(chartPage, moveHeading)
+	o.editManifest("lock:moved:")
+	o.endGuard("lock:moved:")
+	until := o.startLongTurn()
+	o.run(blocks[0])
+	o.run(blocks[2])
+
+	o.wantSetting(o.awaitTurns("worker"), prefixSetting, "lock:moved:")
+	o.wantLongTurn(until)
+}
+
+// editManifest puts the operator's address, key prefix and work into the single manifest.
+func (o operator) editManifest(prefix string) {
+	const file = "curl-without-chart.yaml"
+	var d appsv1.Deployment
+	verify.NoError(o.T, runtime.DefaultUnstructuredConverter.FromUnstructured(o.manifests(file)[0].Object, &d))
+
+	spec := &d.Spec.Template.Spec
+	setEnv(&spec.InitContainers[0], "LOCKSIDECAR_REDIS_ADDRS", o.redis)
+	setEnv(&spec.InitContainers[0], prefixSetting, prefix)
+	app := &spec.Containers[0]
+	app.Command = []string{"sh", "-c", curlTurns, "worker", turnWork}
+	app.VolumeMounts = append(app.VolumeMounts, corev1.VolumeMount{Name: "journal", MountPath: "/journal"})
+	spec.Volumes = append(spec.Volumes, o.inNamespace(o.home).journalVolume())
+
+	text, err := yaml.Marshal(d)
+	verify.NoError(o.T, err)
+	verify.NoError(o.T, os.WriteFile(filepath.Join(o.workDir, "examples/kubernetes", file), text, 0o600))
+}
+
+// endGuard makes a key prefix look as if it had long been in use. Otherwise its first restart
+// guard would outlast the old pods, and hide a move that does not wait for them.
+func (o operator) endGuard(prefix string) {
+	const script = `return redis.call("SET", KEYS[1], string.match(redis.call("INFO", "server"), "run_id:(%x+)") .. " 30000 1")`
+	o.run(o.cli("EVAL '" + script + "' 1 '" + prefix + "#guard'"))
+}
+
+func (o operator) wantNoPauseSince(start time.Time) {
+	o.Helper()
+	if pause := o.longestPauseSince(start); pause > 20*time.Second {
+		o.Errorf("work paused for %s, want neither a restart guard nor an expiry", pause)
+	}
+}

@@ -1,0 +1,117 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// commandsOf returns the shell commands in one section of a page.
+func commandsOf(t *testing.T, page, heading string) string {
+	t.Helper()
+	return strings.Join(blocksOf(t, page, heading, "sh"), "")
+}
+
+// blocksOf returns the code blocks of one language in one section of a page.
+func blocksOf(t *testing.T, page, heading, language string) (blocks []string) {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, section, _ := strings.Cut(string(text), "\n"+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, block[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no %s block under %q", page, language, heading)
+	}
+	return blocks
+}
+
+// terminal runs scripts as a reader of the manual would, with the cluster's current context.
+type terminal struct {
+	*scenario
+	workDir, tools string
+}
+
+func newTerminal(s *scenario, workDir string) terminal {
+	s.Helper()
+	tools := s.buildTools(map[string]string{"helm": "helm.sh/helm/v4/cmd/helm", "kind": "sigs.k8s.io/kind", "kubectl": "./kubectl"})
+	return terminal{s, workDir, tools}
+}
+
+// run runs a script, which must succeed, and returns its output. It also works in a clean-up.
+func (term terminal) run(script string) string {
+	term.Helper()
+	out, err := term.try(script)
+	if err != nil {
+		term.Fatalf("%v:\n%s", err, out)
+	}
+	return out
+}
+
+func (term terminal) try(script string) (string, error) {
+	command := exec.Command("bash", "-euxo", "pipefail", "-c", script)
+	command.Dir = term.workDir
+	command.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(term.tools, "kubeconfig"), "KIND_CLUSTER_NAME="+term.name,
+		"PATH="+term.tools+string(os.PathListSeparator)+os.Getenv("PATH"))
+	out, err := command.CombinedOutput()
+	return string(out), err
+}
+
+// follow runs the commands of a transcript. Each must print what the page shows after it,
+// where an ellipsis stands for part of a line. The exit code is ignored, because the page
+// also shows failures, and a command that kills its own container may not finish.
+func (term terminal) follow(transcript string) {
+	term.Helper()
+	for step := range strings.SplitSeq(strings.TrimPrefix(transcript, "$ "), "\n$ ") {
+		command, shown, _ := strings.Cut(step, "\n")
+		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(shown)), "…", ".*")
+		if out := term.run("set +ex\n" + command + "\ntrue"); !regexp.MustCompile(pattern).MatchString(out) {
+			term.Fatalf("%s printed\n%s\nthe page shows\n%s", command, out, shown)
+		}
+	}
+}
+
+// uninstallChart removes the release that the manual installs.
+const uninstallChart = `
+	helm uninstall locksidecar --namespace locksidecar --ignore-not-found --wait
+	kubectl delete --ignore-not-found namespace locksidecar`
+
+// toolsMutex keeps parallel scenarios from writing the same files at once.
+var toolsMutex sync.Mutex
+
+// buildTools builds Go commands into a directory that scenarios share, writes the
+// cluster's kubeconfig there, and returns the directory.
+func (s *scenario) buildTools(packages map[string]string) string {
+	s.Helper()
+	toolsMutex.Lock()
+	defer toolsMutex.Unlock()
+
+	dir := filepath.Join(s.kindCluster.dir, "tools")
+	for name, pkg := range packages {
+		build := exec.CommandContext(s.ctx(), "go", "build", "-o", filepath.Join(dir, name), pkg)
+		if text, err := build.CombinedOutput(); err != nil {
+			s.Fatalf("go build %s: %v\n%s", pkg, err, text)
+		}
+	}
+
+	if _, err := os.Stat(filepath.Join(dir, "kubeconfig")); err == nil {
+		return dir // another scenario may be reading it
+	}
+	config, err := s.provider.KubeConfig(s.name, false)
+	if err != nil {
+		s.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "kubeconfig"), []byte(config), 0o600); err != nil {
+		s.Fatal(err)
+	}
+	return dir
+}
