@@ -69,6 +69,9 @@ func TestReplacingARedisServerKeepsItsLocks(t *testing.T) {
 			pasteAsAdministrator(t, holder, adminPassword, replacementCommands(t, servers[0], servers[1])).WantExit(0, "\nmaster\n")
 			service.SetUpstream(servers[1].Addr())
 
+			// The commands refuse a new server that has data. Otherwise a second run leaves no master.
+			pasteAsAdministrator(t, holder, adminPassword, replacementCommands(t, servers[0], servers[1])).WantExit(1)
+
 			// This waits for the restart guard, so the held lock needs a renewal on the new server.
 			other.Must(201, "POST", "/locks/new", "wait=30s")
 			servers[0].Kill()
