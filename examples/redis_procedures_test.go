@@ -3,6 +3,7 @@ package examples
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
@@ -70,7 +71,7 @@ func TestReplacingARedisServerKeepsItsLocks(t *testing.T) {
 			service.SetUpstream(servers[1].Addr())
 
 			// The commands refuse a new server that has data. Otherwise a second run leaves no master.
-			pasteAsAdministrator(t, holder, adminPassword, replacementCommands(t, servers[0], servers[1])).WantExit(1)
+			pasteAsAdministrator(t, holder, adminPassword, replacementCommands(t, servers[0], servers[1])).WantExit(1, "must be empty")
 
 			// This waits for the restart guard, so the held lock needs a renewal on the new server.
 			other.Must(201, "POST", "/locks/new", "wait=30s")
@@ -88,6 +89,24 @@ func TestReplacingARedisServerStopsIfAUserIsMissing(t *testing.T) {
 
 	pasteAsAdministrator(t, sidecar, adminPassword, replacementCommands(t, servers[0], servers[1])).WantExit(1, "< locksidecar")
 	sidecar.Must(201, "POST", "/locks/report", "")
+}
+
+// FAILOVER pauses the old server's writes until the new one has caught up.
+func TestReplacingARedisServerStopsIfTheNewOneLags(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Config{Password: adminPassword}.StartMany(t, 2)
+	host, port, _ := strings.Cut(servers[0].Addr(), ":")
+	servers[1].Do("CONFIG", "SET", "masterauth", adminPassword)
+	servers[1].Do("REPLICAOF", host, port)
+	servers[0].AwaitReplicated(1)
+	verify.Eventually(t, "the new server is empty", func() bool { return servers[1].Do("DBSIZE") == int64(0) })
+	servers[1].Do("CLIENT", "PAUSE", time.Hour.Milliseconds(), "WRITE")
+
+	sidecar := startWithGuard(t, servers[0].Addr(), "0s")
+	sidecar.Must(201, "POST", "/locks/report", "")
+	pasteAsAdministrator(t, sidecar, adminPassword, replacementCommands(t, servers[0], servers[1])).WantExit(1, "Failed: check each server")
+	sidecar.Must(201, "POST", "/locks/new", "")
+	sidecar.Must(200, "GET", "/locks/report", "")
 }
 
 func TestAdviceEndsThePauseOfAMistypedRestartGuard(t *testing.T) {
