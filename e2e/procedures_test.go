@@ -112,6 +112,10 @@ func (o operator) install() {
 		o.Errorf("the commands printed the password:\n%s", out)
 	}
 
+	o.run("kubectl apply -f examples/kubernetes/curl.yaml")
+	o.awaitLog("worker", "working on step", 1)
+	o.run("kubectl delete --cascade=foreground deployment/worker")
+
 	o.inNamespace(o.home).deployTurns("worker", curlTurns, map[string]string{"locksidecar.io/release-on-exit": "app"})
 	o.inNamespace(o.home).deployTurns("exec", execTurns, map[string]string{"locksidecar.io/bin": "true"})
 	o.wantSetting(o.awaitTurns("worker", "exec"), guardSetting, "30s")
@@ -132,15 +136,18 @@ func (o operator) raiseGuard() {
 	}
 }
 
-// Only "worker" returns to the shorter value. The chart ends with the longer one again.
+// The second rollback returns to the longer value, which the next step shortens.
 func (o operator) rollBack() {
+	const rollback = "helm rollback locksidecar --namespace locksidecar; sleep 5; kubectl rollout restart deployment/worker" // see chart.md#injection
 	start := time.Now()
-	o.run("helm rollback locksidecar --namespace locksidecar; sleep 5; kubectl rollout restart deployment/worker") // see chart.md#injection
-	pods := o.awaitTurns("worker")
+	o.run(forBoth(rollback))
+	pods := o.awaitTurns("worker", "exec")
 	o.wantSetting(pods, guardSetting, "30s")
 	o.awaitSidecarLog(pods[0].Name, "Redis has a restart guard of 1m")
+
+	o.run(forExec(rollback))
+	o.wantSetting(o.awaitTurns("exec"), guardSetting, "1m")
 	o.wantNoPauseSince(start)
-	o.run("helm rollback locksidecar --namespace locksidecar")
 }
 
 func (o operator) shortenGuard() {
@@ -162,13 +169,19 @@ func (o operator) shortenGuard() {
 
 func (o operator) rotatePassword() {
 	start := time.Now()
+	blocks := o.blocks(chartPage, "### Rotate a Redis password")
+
+	// With the same password in both files, the second block would remove the only one.
+	o.run(`printf %s "$(cat password)" >new-password`)
+	o.wantFailure(blocks[1], "are identical")
+	o.wantFailure(strings.Replace(blocks[0], "in locksidecar default", "in kube-public default", 1), `"locksidecar-redis" not found`)
+
 	o.run(`echo 'new "pa$$" %s' >new-password`)
-	for _, block := range o.blocks(chartPage, "### Rotate a Redis password") {
+	for _, block := range blocks {
 		o.run(block)
 	}
 
-	out, _ := o.try(o.cli("PING"))
-	verify.Contains(o.T, "the reply to the old password", out, "WRONGPASS")
+	o.wantFailure(o.cli("PING"), "WRONGPASS")
 	o.run("mv new-password password; " + o.cli("CLIENT KILL USER default"))
 	o.awaitTurns("worker", "exec")
 	o.wantNoPauseSince(start)

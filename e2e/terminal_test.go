@@ -57,6 +57,14 @@ func (term terminal) run(script string) string {
 	return out
 }
 
+// wantFailure runs a script, which must fail and print the cause.
+func (term terminal) wantFailure(script, cause string) {
+	term.Helper()
+	if out, err := term.try(script); err == nil || !strings.Contains(out, cause) {
+		term.Fatalf("got the error %v, want a failure with %q:\n%s", err, cause, out)
+	}
+}
+
 func (term terminal) try(script string) (string, error) {
 	command := exec.Command("bash", "-euxo", "pipefail", "-c", script)
 	command.Dir = term.workDir
