@@ -72,6 +72,7 @@ var releasedTargets = []string{
 	"docs/deploy/stores/postgres.md",
 	"docs/deploy/stores/redis.md#compatible-servers",
 	"docs/deploy/stores/redis.md#managed-services",
+	"docs/deploy/stores/redis.md#replace-a-server-without-downtime",
 	"docs/deploy/stores/redis.md#replica-acknowledgement",
 	"docs/deploy/stores/redis.md#restart-guard",
 	"docs/deploy/stores/zookeeper.md#permissions",

@@ -5,11 +5,11 @@ go 1.26.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
+	github.com/redis/go-redis/v9 v9.24.1
 	modernc.org/sqlite v1.64.0
 )
 
 require (
-	github.com/redis/go-redis/v9 v9.24.1 // indirect
 	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
 )

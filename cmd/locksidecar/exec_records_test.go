@@ -23,7 +23,7 @@ func TestDirectWarnsThatRedisCanEvictRecords(t *testing.T) {
 
 func TestSidecarWarnsThatRedisCanForgetRecords(t *testing.T) {
 	t.Parallel()
-	const warning = "appendonly yes"
+	const warning = "redis.md#a-server-that-is-already-in-use"
 	c, p := throughSidecar(t, redistest.Start(t).Addr(), "STRICT=true", "REDIS_RESTART_GUARD=3s", "DEFAULT_TTL=3s")
 
 	c.want(0, "user@example.com -- true")
