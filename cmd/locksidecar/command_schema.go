@@ -22,7 +22,10 @@ func schemaCommand() *cobra.Command {
 		Long: `Print the SQL that creates the PostgreSQL store's schema and grants its
 privileges. An administrator must run it if the sidecars' role may not create
 tables, or if an application with another role calls the function check. The
-roles must exist. Running the SQL again is safe, and creates what is missing.`,
+roles must exist. Running the SQL again is safe, and creates what is missing.
+
+If the database has a publication FOR ALL TABLES, prepare its subscribers first,
+or they stop replicating: see docs/deploy/stores/postgres.md#logical-replication.`,
 		Example: `  locksidecar schema --role shop | psql -v ON_ERROR_STOP=1 shop`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
