@@ -190,6 +190,7 @@ func (o operator) rotatePassword() {
 
 func (o operator) moveLocks() {
 	blocks := o.blocks(chartPage, moveHeading)
+	o.forgetWorkload(blocks)
 	o.endGuard("lock:shop:")
 	until := o.startLongTurn()
 	o.run(blocks[0])
@@ -200,6 +201,32 @@ func (o operator) moveLocks() {
 	o.wantSetting(pods, prefixSetting, "lock:shop:")
 	o.wantLongTurn(until)
 	verify.AtLeast(o.T, "listed pods and policies with the new store", strings.Count(out, pods[0].Labels["locksidecar.io/store"]), len(pods)+1)
+}
+
+// forgetWorkload tries a move while a pod in another namespace still uses the store.
+func (o operator) forgetWorkload(blocks []string) {
+	const history = "helm history locksidecar --namespace locksidecar"
+	before := o.run(history)
+	store := o.podsOf("worker")[0].Labels["locksidecar.io/store"]
+	o.run(`kubectl run forgotten --namespace locksidecar --image=curlimages/curl:8.17.0 --labels=locksidecar.io/inject=true \
+		--command -- sh -c 'trap exit TERM; sleep 3600 & wait'
+		kubectl wait --for=condition=Ready --timeout=2m --namespace locksidecar pod/forgotten`)
+	o.run(blocks[0])
+	o.run(forExec(blocks[0]))
+
+	// As in a terminal, a failure does not end the shell.
+	apply := "set +e\n" + forBoth(blocks[1])
+	o.wantFailure(apply, "pods/forgotten")
+	o.wantFailure(strings.Replace(apply, "locksidecar.io/inject=true", "locksidecar.io/store="+store, 1), "pods/forgotten")
+	verify.Equal(o.T, "the release's history", o.run(history), before)
+
+	// The pod does not prevent the move of another store.
+	check, _, _ := strings.Cut(apply, "&&")
+	o.run(strings.Replace(check, "locksidecar.io/inject=true", "locksidecar.io/store=orders-1a2b3c4d", 1))
+
+	o.run("kubectl delete --namespace locksidecar pod/forgotten")
+	o.run(forBoth("kubectl scale deployment/worker --replicas=2"))
+	o.awaitTurns("worker", "exec")
 }
 
 func (o operator) upgrade() {
