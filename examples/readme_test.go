@@ -51,7 +51,7 @@ func TestBareCalls(t *testing.T) {
 
 		t.Run(page+"/with wait", func(t *testing.T) {
 			t.Parallel()
-			option := findAll(t, "README.md", `add (.*) to queue`)[0][1]
+			option := findAll(t, "README.md", "add `(.*)` to queue")[0][1]
 			newSnippet(t, strings.Replace(code, "-X POST", "-X POST "+option, 1)).keepsLockDuringLongWork()
 		})
 	}
