@@ -98,7 +98,7 @@ func TestSetUpKeepsAServerThatIsInUse(t *testing.T) {
 			advice := adviceForServerInUse(t)
 			replies := shop.followAdvice(advice)
 			if slices.ContainsFunc(quoted(advice, `\+@all|~\*`), missingFrom(replies)) {
-				config = quoted(readFile(t, redisPage), "user default off[^`]*")[0]
+				config = shop.correctDefaultUser()
 			}
 			verify.NoError(t, os.WriteFile(file, []byte(config+"\n"+findBlock(t, redisPage, "appendonly")), 0o600))
 
@@ -120,7 +120,7 @@ func TestSetUpKeepsAServerThatIsInUse(t *testing.T) {
 // followAdvice sends the commands in a text, waits for its fields of INFO, and returns the
 // replies. The application keeps writing.
 func (a *application) followAdvice(advice string) (replies string) {
-	for _, command := range quoted(advice, "(?:ACL|CONFIG) [^`]+") {
+	for _, command := range quoted(advice, "(?:ACL|CLIENT|CONFIG) [^`]+") {
 		var args []any
 		for word := range strings.FieldsSeq(command) {
 			args = append(args, word)
@@ -137,6 +137,28 @@ func (a *application) followAdvice(advice string) (replies string) {
 		return !slices.ContainsFunc(quoted(advice, `aof_\w+:\w+`), missingFrom(info))
 	})
 	return replies
+}
+
+// correctDefaultUser follows the steps under "Permissions", and returns the line for the configuration.
+func (a *application) correctDefaultUser() string {
+	steps := findAll(a.t, redisPage, `(?s)### Permissions\n.*?\n(1\. .*?)\n\n`)[0][1]
+	a.followAdvice(steps)
+	return quoted(steps, "user default [^`]*")[0]
+}
+
+// Turning a user off leaves its connections open, and they get the user's later permissions.
+func TestCorrectingTheDefaultUserGivesItsClientsNoAccess(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t, "user default on nopass ~sessions:* +@all", "user shop on >"+adminPassword+" ~* &* +@all")
+	shop := startApplication(t, server.Addr(), "shop")
+	forgotten := server.Dial()
+	_, err := forgotten.Do("DEL", "orders")
+	verify.Contains(t, "the reply before the steps", fmt.Sprint(err), "NOPERM")
+
+	shop.correctDefaultUser()
+	if _, err := forgotten.Do("DEL", "orders"); err == nil {
+		t.Error("a client of the default user deleted the orders, want a refusal")
+	}
 }
 
 func missingFrom(text string) func(string) bool {
