@@ -27,8 +27,9 @@ Each run holds the lock, and CMD is stopped if the lock is lost. After downtime
 or a slow run, only the latest tick runs. A job that has never succeeded waits
 for its next tick.
 
-Between runs, SIGTERM ends the schedule with exit code 0. During a run, SIGTERM
-is forwarded to CMD, and the schedule ends with CMD's exit code.`
+Between runs, SIGTERM ends the schedule with exit code 0. During a run, SIGTERM,
+SIGINT, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded to CMD, and the
+schedule ends with CMD's exit code.`
 
 func scheduleCommand() *cobra.Command {
 	cmd := &cobra.Command{
