@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"os"
@@ -9,9 +10,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 const (
@@ -82,6 +86,15 @@ func (db database) wantUsable(p *process, applicationRole string) {
 	db.psql(applicationRole, fmt.Sprintf("SELECT locksidecar.check('usable', %d)", g.fence))
 	g.release(0)
 }
+
+// afterQuery is a tracer that runs between a query and the return of its result.
+type afterQuery func()
+
+func (afterQuery) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	return ctx
+}
+
+func (f afterQuery) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) { f() }
 
 func TestSetUp(t *testing.T) {
 	t.Parallel()
@@ -174,6 +187,27 @@ func TestSetUp(t *testing.T) {
 
 		db.runScript(owner, owner)
 		sidecar.Must(201, "POST", "/locks/k?wait=1m", "")
+	})
+
+	t.Run("accepts a schema that another connection creates during the check", func(t *testing.T) {
+		db := newDatabase(t, server, owner)
+		b, err := newBackend(db.config(owner))
+		verify.NoError(t, err)
+		defer b.Close()
+
+		config, err := pgx.ParseConfig(db.url(owner))
+		verify.NoError(t, err)
+		overtaken := false
+		config.Tracer = afterQuery(func() {
+			verify.NoError(t, b.ensureSchema(request(t), connect(t, db.url(owner))))
+			overtaken = true
+		})
+		conn, err := pgx.ConnectConfig(request(t), config)
+		verify.NoError(t, err)
+		defer conn.Close(request(t))
+
+		verify.NoError(t, b.ensureSchema(request(t), conn))
+		verify.Equal(t, "the other connection came between the query and its result", overtaken, true)
 	})
 
 	// The server logs the whole text of a statement that fails.
