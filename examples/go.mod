@@ -4,7 +4,7 @@ module github.com/locksidecar/locksidecar/examples
 go 1.26.0
 
 require (
-	github.com/jackc/pgx/v5 v5.13.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/redis/go-redis/v9 v9.24.1
 	modernc.org/sqlite v1.64.0
 )
@@ -20,7 +20,7 @@ require (
 	github.com/google/uuid v1.6.0 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
-	github.com/jackc/puddle/v2 v2.2.3 // indirect
+	github.com/jackc/puddle/v2 v2.2.4 // indirect
 	github.com/locksidecar/locksidecar v0.0.0
 	github.com/locksidecar/locksidecar/client v0.0.0
 	github.com/mattn/go-isatty v0.0.24 // indirect

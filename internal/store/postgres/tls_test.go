@@ -13,8 +13,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
 	"github.com/locksidecar/locksidecar/internal/testutil/servertest"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -125,6 +127,52 @@ func TestModesThatVerifyTheServer(t *testing.T) {
 	}
 }
 
+// The test runs the binary, because a process reads the system's CAs only once.
+func TestCertificatesFromACAThatTheSystemTrusts(t *testing.T) {
+	t.Parallel()
+	ca := servertest.NewCA(t)
+	ca.Hosts = []string{"db.invalid"}
+	valid := postgrestest.Start(t)
+	valid.EnableTLS(ca)
+	ca.Expired = true
+	expired := postgrestest.Start(t)
+	expired.EnableTLS(ca)
+
+	right, wrong := newPEM(t, string(ca.CertPEM)), newPEM(t, string(servertest.NewCA(t).CertPEM))
+	const ownName = "&host=db.invalid&hostaddr=127.0.0.1"
+
+	for name, tt := range map[string]struct {
+		server     *postgrestest.Server
+		parameters string
+		accepted   bool
+	}{
+		"verify-ca without a CA file":              {valid, "sslmode=verify-ca", false},
+		"verify-ca without a CA file, by its name": {valid, "sslmode=verify-ca" + ownName, true},
+		"verify-ca with the CA file":               {valid, "sslmode=verify-ca&sslrootcert=" + right, true},
+		"require with the CA file":                 {valid, "sslmode=require&sslrootcert=" + right, true},
+		"require without a CA file":                {valid, "sslmode=require", true},
+		"require with another CA file":             {valid, "sslmode=require&sslrootcert=" + wrong, false},
+		"verify-ca with another CA file":           {valid, "sslmode=verify-ca&sslrootcert=" + wrong, false},
+		"verify-ca on the second host":             {valid, "sslmode=verify-ca&host=/missing,127.0.0.1&sslrootcert=" + wrong, false},
+		"verify-full":                              {valid, "sslmode=verify-full", false},
+		"verify-ca after the expiry":               {expired, "sslmode=verify-ca&sslrootcert=" + right, false},
+		"verify-full after the expiry":             {expired, "sslmode=verify-full" + ownName, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			settings := []string{"POSTGRES_URL=" + tt.server.URL() + "&" + tt.parameters, "STORE_TIMEOUT=30s"}
+			cmd := sidecartest.Command(t, sidecartest.Binary(t), settings, "exec", "--direct", "-n", "k", "--", "true")
+			cmd.Env = append(cmd.Env, "SSL_CERT_FILE="+right)
+
+			job := sidecartest.Launch(t, cmd)
+			if tt.accepted {
+				job.WantExit(0)
+			} else {
+				job.WantExit(69, string(untrustedMessage))
+			}
+		})
+	}
+}
+
 func TestDisabledCAIsNeverTrusted(t *testing.T) {
 	current, retired := servertest.NewCA(t), "// "+string(servertest.NewCA(t).CertPEM)
 	const url = "postgres://u@h/d?sslmode=verify-full&sslrootcert="
@@ -183,6 +231,19 @@ func TestClientCertificates(t *testing.T) {
 	t.Run("follow sslcertmode", func(t *testing.T) {
 		verify.NoError(t, connectOnce(t, urlWith(newPEM(t, root), newPEM(t, cert), newPEM(t, key))+"&sslcertmode=require"))
 		wantRejection(t, connectOnce(t, urlWith(newPEM(t, root), "/missing", "/missing")+"&sslcertmode=disable"))
+	})
+
+	t.Run("are named when the server refuses them", func(t *testing.T) {
+		ca.Expired = true
+		expiredCert, expiredKey := issue(t, ca)
+		ca.Expired = false
+		wrongCert, wrongKey := issue(t, servertest.NewCA(t))
+
+		// In TLS 1.3, the client writes before it reads the alert, and can get a reset instead.
+		for cert, key := range map[string]string{expiredCert: expiredKey, wrongCert: wrongKey} {
+			url := urlWith(newPEM(t, root), newPEM(t, cert), newPEM(t, key)) + "&ssl_max_protocol_version=TLSv1.2"
+			wantKind(t, open(t, newConfig(url)).Ping(request(t)), store.ReasonUnavailable, clientCertMessage)
+		}
 	})
 
 	t.Run("can rotate", func(t *testing.T) {
