@@ -242,8 +242,14 @@ func TestClientCertificates(t *testing.T) {
 		// In TLS 1.3, the client writes before it reads the alert, and can get a reset instead.
 		for cert, key := range map[string]string{expiredCert: expiredKey, wrongCert: wrongKey} {
 			url := urlWith(newPEM(t, root), newPEM(t, cert), newPEM(t, key)) + "&ssl_max_protocol_version=TLSv1.2"
-			wantKind(t, open(t, newConfig(url)).Ping(request(t)), store.ReasonUnavailable, clientCertMessage)
+			for _, hosts := range []string{"", "&host=/missing,127.0.0.1"} {
+				wantKind(t, open(t, newConfig(url+hosts)).Ping(request(t)), store.ReasonUnavailable, handshakeMessage)
+			}
 		}
+
+		// Go also sends no certificate if the server does not list the name of its CA.
+		p := open(t, newConfig(urlWith(newPEM(t, root), "", "")))
+		wantKind(t, p.Ping(request(t)), store.ReasonAuthFailed, clientCertMessage)
 	})
 
 	t.Run("can rotate", func(t *testing.T) {
