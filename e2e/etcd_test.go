@@ -30,21 +30,14 @@ func TestEtcdLeaderFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	etcdctl := func(command string) string {
-		t.Helper()
-		out, err := s.execute(s.ctx(), s.namespace, "etcd-0", "etcd", strings.Fields("etcdctl "+command)...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return out
-	}
-
 	for _, command := range []string{
 		"user add root:secret", "user grant-role root root",
 		"role add locks", "role grant-permission locks --prefix=true readwrite " + s.prefix(),
 		"user add locksidecar:word", "user grant-role locksidecar locks", "auth enable",
 	} {
-		etcdctl(command)
+		if _, err := s.execute(s.ctx(), s.namespace, "etcd-0", "etcd", strings.Fields("etcdctl "+command)...); err != nil {
+			t.Fatal(err)
+		}
 	}
 
 	credentials := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "etcd"}, StringData: map[string]string{"username": "locksidecar", "password": "word"}}
@@ -68,35 +61,59 @@ func TestEtcdLeaderFailure(t *testing.T) {
 	s.await(time.Minute, "the waiter has started", eventFrom(journal.Start, "waiter", time.Time{}))
 	s.awaitQueued("waiter")
 
-	var status []struct {
-		Status struct {
-			Header struct {
-				Member uint64 `json:"member_id"`
-			}
-			Leader uint64
-		}
-	}
-
-	if err := json.Unmarshal([]byte(etcdctl("endpoint status --user=root:secret --write-out=json --endpoints="+addresses)), &status); err != nil {
-		t.Fatal(err)
-	}
-
-	for n, member := range status {
-		if member.Status.Header.Member == member.Status.Leader {
-			s.signal(fmt.Sprint("etcd-", n), "etcd", "KILL")
-			t.Logf("killed the leader etcd-%d", n)
-		}
-	}
+	leader, term := s.awaitEtcdLeader(addresses)
+	s.signal(leader, "etcd", "KILL")
+	t.Logf("killed the leader %s", leader)
 
 	killed := time.Now()
 	time.Sleep(20 * time.Second) // two TTLs, so an unrenewed lock would expire
 	if holds := journal.Holds(s.events()); len(holds) != 1 || holds[0].Ended || holds[0].To.Before(killed.Add(15*time.Second)) {
 		t.Errorf("want one uninterrupted hold, got this journal:\n%s", s.transcript())
 	}
+	if _, later := s.awaitEtcdLeader(addresses); later == term {
+		t.Errorf("etcd's term is still %d, want an election", term)
+	}
 
 	s.deletePod("holder", nil)
 	s.await(time.Minute, "the waiter has the lock", eventFrom(journal.Enter, "waiter", killed))
 	s.checkMutualExclusion()
+}
+
+// awaitEtcdLeader returns the pod and the term of the leader. During an election, no member
+// reports itself as the leader, or two do.
+func (s *scenario) awaitEtcdLeader(addresses string) (pod string, term uint64) {
+	s.Helper()
+	s.eventually(time.Minute, "etcd has one leader", func() (bool, string) {
+		out, err := s.execute(s.ctx(), s.namespace, "etcd-0", "etcd",
+			"etcdctl", "endpoint", "status", "--user=root:secret", "--write-out=json", "--endpoints="+addresses)
+		if err != nil {
+			return false, err.Error()
+		}
+
+		var members []struct {
+			Endpoint string
+			Status   struct {
+				Header struct {
+					Member uint64 `json:"member_id"`
+				}
+				Leader, RaftTerm uint64
+			}
+		}
+		if err := json.Unmarshal([]byte(out), &members); err != nil {
+			s.Fatal(err)
+		}
+
+		leaders := 0
+		for _, member := range members {
+			if member.Status.Header.Member == member.Status.Leader {
+				leaders++
+				pod, _, _ = strings.Cut(member.Endpoint, ".")
+				term = member.Status.RaftTerm
+			}
+		}
+		return leaders == 1, out
+	})
+	return pod, term
 }
 
 // makeVolumeWritable lets the pod write to its volume. A hostPath volume is owned

@@ -80,7 +80,7 @@ func pauseZooKeeperLeader(b *testbed, s step) {
 	leader.Stop()
 	awaitSuccessor(b, s, followers)
 	leader.Cont()
-	b.awaitFollower(leader)
+	b.awaitOneLeader()
 }
 
 func partitionZooKeeperLeader(b *testbed, s step) {
@@ -88,7 +88,7 @@ func partitionZooKeeperLeader(b *testbed, s step) {
 	heal := leader.CutOff()
 	awaitSuccessor(b, s, followers)
 	heal()
-	b.awaitFollower(leader)
+	b.awaitOneLeader()
 }
 
 // awaitSuccessor lets a fault last until the other servers have a leader, and for half of its
@@ -98,9 +98,16 @@ func awaitSuccessor(b *testbed, s step, followers []*zktest.Server) {
 	time.Sleep(s.duration / 2)
 }
 
-// awaitFollower waits until a former leader has noticed that it was replaced.
-func (b *testbed) awaitFollower(former *zktest.Server) {
-	verify.Eventually(b.t, "the former leader follows", func() bool { return former.Mode() == "follower" })
+// awaitOneLeader waits until a former leader has noticed that it was replaced. That server need
+// not be a follower then, because it can win another election.
+func (b *testbed) awaitOneLeader() {
+	verify.Eventually(b.t, "all servers but one are followers", func() bool {
+		modes := make(map[string]int)
+		for _, server := range b.zooKeeper {
+			modes[server.Mode()]++
+		}
+		return modes["leader"] == 1 && modes["follower"] == len(b.zooKeeper)-1
+	})
 }
 
 func pauseZooKeeperFollower(b *testbed, s step) {
