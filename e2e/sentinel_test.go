@@ -20,7 +20,8 @@ type sentinels struct {
 	sentinelAddrs   []string
 }
 
-// startSentinels starts the servers and waits until the Sentinels have discovered them.
+// startSentinels starts the servers and waits until the Sentinels have discovered them. Their
+// failure timeout is long, so that a busy machine causes no failover and redis-0 stays the master.
 func (s *scenario) startSentinels() sentinels {
 	s.Helper()
 	out := sentinels{scenario: s}
@@ -31,7 +32,7 @@ func (s *scenario) startSentinels() sentinels {
 		pod := s.redisPod(fmt.Sprintf("sentinel-%d", n))
 		c := &pod.Spec.Containers[0]
 		c.Command = []string{"/bin/sh", "-c", fmt.Sprintf(`printf '%%s\n' 'port 26379' 'protected-mode no' 'dir /data' \
-	'sentinel monitor main %s 6379 2' 'sentinel down-after-milliseconds main 1500' 'sentinel failover-timeout main 5000' >/data/sentinel.conf
+	'sentinel monitor main %s 6379 2' 'sentinel down-after-milliseconds main 60000' 'sentinel failover-timeout main 5000' >/data/sentinel.conf
 exec redis-server /data/sentinel.conf --sentinel`, out.master)}
 		c.Args = nil
 		c.ReadinessProbe.TCPSocket.Port = intstr.FromInt32(26379)
@@ -48,6 +49,20 @@ exec redis-server /data/sentinel.conf --sentinel`, out.master)}
 		return true, ""
 	})
 	return out
+}
+
+// killMaster deletes the master's pod, and lets the Sentinels notice that quickly.
+func (s sentinels) killMaster() {
+	s.Helper()
+	s.deletePod("redis-0", new(int64(0)))
+
+	for n := range s.sentinelAddrs {
+		out, err := s.execute(s.ctx(), s.namespace, fmt.Sprintf("sentinel-%d", n), "redis",
+			"/bin/redis-cli", "-p", "26379", "SENTINEL", "SET", "main", "down-after-milliseconds", "1500")
+		if err != nil || strings.TrimSpace(out) != "OK" {
+			s.Fatalf("SENTINEL SET = %q, %v, want OK", out, err)
+		}
+	}
 }
 
 // startServer starts the pod and returns its address once it is ready.
@@ -80,7 +95,7 @@ func TestSentinelFailover(t *testing.T) {
 		s.startHolderAndWaiter(s.podSpec(s.worker()), s.podSpec(s.worker()))
 		before := journal.Holds(s.events())[0]
 		start := time.Now()
-		s.deletePod("redis-0", new(int64(0)))
+		s.killMaster()
 		time.Sleep(4 * ttl) // covers the failover, and a new grant if the lock is lost
 		events := s.events()
 		holds := journal.Holds(events)
@@ -119,7 +134,7 @@ func TestSentinelFailover(t *testing.T) {
 		}
 
 		first := s.await(ttl, "the holder has the lock", eventFrom(journal.Enter, "holder", time.Time{}))
-		s.deletePod("redis-0", new(int64(0)))
+		s.killMaster()
 		second := s.await(time.Minute, "the waiter has the lock from the new master", eventFrom(journal.Enter, "waiter", first.At))
 		time.Sleep(time.Second) // let both applications write to the journal
 		if second.Fence <= first.Fence {

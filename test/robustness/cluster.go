@@ -65,7 +65,7 @@ func killShardMaster(b *testbed, s step) {
 
 func failOverShard(b *testbed, s step) {
 	replica := b.redis[s.choice%shards+shards]
-	replica.Do("CLUSTER", "FAILOVER")
+	b.cluster.Promote(replica)
 	b.awaitReplica(replica)
 }
 

@@ -3,7 +3,6 @@ package robustness
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/test/robustness/history"
@@ -44,7 +43,7 @@ func startSentinel(t *testing.T, s scenario) *deployment {
 func killMaster(b *testbed, _ step) {
 	old := b.sentinel.Servers[0]
 	old.Kill()
-	next := b.awaitPromotion(old)
+	next := b.sentinel.AwaitPromotion(old)
 	old.Restart()
 	b.demote(old, next)
 }
@@ -53,7 +52,7 @@ func killMaster(b *testbed, _ step) {
 func pauseMaster(b *testbed, s step) {
 	old := b.sentinel.Servers[0]
 	old.Stop()
-	next := b.awaitPromotion(old)
+	next := b.sentinel.AwaitPromotion(old)
 	old.Cont()
 	s.wait()
 	b.demote(old, next)
@@ -63,12 +62,6 @@ func failOverSentinel(b *testbed, s step) {
 	next := b.sentinel.Failover()
 	s.wait()
 	b.demote(b.sentinel.Servers[0], next)
-}
-
-func (b *testbed) awaitPromotion(old *redistest.Server) *redistest.Server {
-	b.sentinel.SetDownAfter(redistest.ShortDownAfter)
-	defer b.sentinel.SetDownAfter(time.Minute)
-	return b.sentinel.AwaitMaster(old)
 }
 
 // demote does at once what the Sentinels would do within ten seconds.
