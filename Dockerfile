@@ -1,12 +1,12 @@
 # Builds the image from source. make image builds the same image from a locally
 # compiled binary (release/oci), without pulling a base image.
 #
-# Before you raise the Go version, check which GODEBUG settings it has removed. The hook of
-# release-on-exit and exec inherit the application's GODEBUG. A binary built with Go 1.27 dies
-# before main if that has tlskyber=0, and Kubernetes kills a container whose hook has failed.
+# Before you raise the Go version, read docs/development.md#go-version: a newer Go can stop
+# applications that set GODEBUG.
 #
-# The GitHub workflow reads its Go version from the next line.
-FROM golang:1.26.8 AS build
+# The GitHub workflow reads its Go version from the next line. It names no patch release, so that
+# each build gets the newest security fixes.
+FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
