@@ -18,6 +18,12 @@ class Task:
         self.command = command
         self.fields = fields
         self.messages: queue.SimpleQueue[str] = queue.SimpleQueue()
+        self.told_to_leave = False
+
+    def send(self, message: str) -> None:
+        if message == "leave":
+            self.told_to_leave = True
+        self.messages.put(message)
 
     def run(self) -> None:
         try:
@@ -61,7 +67,8 @@ class Task:
             self.obey(lock)
         except KeyboardInterrupt:
             protocol.write(self.name, "canceled")
-            if self.command != "lead":
+            # The interrupt can arrive just after obey has taken "leave" from the queue.
+            if self.command != "lead" and not self.told_to_leave:
                 self.obey(lock)
             raise
 
@@ -92,7 +99,7 @@ def read_commands(first: Task) -> None:
         if command == "cancel":
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
         elif command in protocol.MESSAGES:
-            tasks[name].messages.put(command)
+            tasks[name].send(command)
         else:
             tasks[name] = Task(name, command, fields)
             threading.Thread(target=tasks[name].run).start()
