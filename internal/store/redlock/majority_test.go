@@ -11,6 +11,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/memory"
 	"github.com/locksidecar/locksidecar/internal/store/redlock"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestMinorityCannotRenewBreakOrRelease(t *testing.T) {
@@ -119,4 +120,31 @@ func TestScanNeedsOnlyMajority(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestUnreachableNodeDoesNotReplaceTheAdviceForTheMajority(t *testing.T) {
+	expired := storetest.Fail(&store.Error{Reason: store.ReasonUnavailable, Certain: true, Err: store.Advice("renew the certificate")})
+
+	for _, reason := range []store.Reason{store.ReasonRecovering, store.ReasonAuthFailed, store.ReasonNoQuorum} {
+		t.Run(string(reason), func(t *testing.T) {
+			withNodes(t, 3, func(t *testing.T, p *process) {
+				allExpired := reason == store.ReasonNoQuorum
+				others := expired
+				if !allExpired {
+					others = func(context.Context, func()) error {
+						time.Sleep(time.Millisecond) // virtual time: the first node responds first
+						return &store.Error{Reason: reason, Certain: true}
+					}
+				}
+				p.links[0].Inject(expired)
+				p.links[1].Inject(others)
+				p.links[2].Inject(others)
+
+				_, _, err := p.acquire(false)
+				wantReason(t, err, reason)
+				verify.Equal(t, "the error has the node's advice", store.HasAdvice(err), allExpired)
+				verify.Contains(t, "the logged cause", err.Error(), "renew the certificate")
+			})
+		})
+	}
 }

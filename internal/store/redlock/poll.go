@@ -257,12 +257,10 @@ func (p *poll) rejection() (err error) {
 // unless a majority responded with one other reason.
 func (p *poll) failure(certain bool) *store.Error {
 	failure := &store.Error{Reason: store.ReasonNoQuorum, Certain: certain}
-	var causes []error
-	for i, r := range p.responses {
+	for _, r := range p.responses {
 		if r.decided() {
 			continue
 		}
-		causes = append(causes, p.store.nodes[i].wrap(r.err))
 
 		reason := reasonOf(r.err)
 		sameReason := func(other response) bool { return reasonOf(other.err) == reason }
@@ -270,8 +268,27 @@ func (p *poll) failure(certain bool) *store.Error {
 			failure.Reason = reason
 		}
 	}
-	failure.Err = errors.Join(causes...)
+	failure.Err = p.causes(failure.Reason)
 	return failure
+}
+
+// causes joins the errors of the nodes. Clients see the first public message among them. If a
+// majority has given the reason, advice for an unreachable node, such as to renew its
+// certificate, would hide the advice that helps. Only the text of such an error is kept.
+func (p *poll) causes(reason store.Reason) error {
+	var causes []error
+	for i, r := range p.responses {
+		if r.decided() {
+			continue
+		}
+
+		cause := p.store.nodes[i].wrap(r.err)
+		if reason != store.ReasonNoQuorum && isUnreachable(cause) && store.HasAdvice(cause) {
+			cause = errors.New(cause.Error())
+		}
+		causes = append(causes, cause)
+	}
+	return errors.Join(causes...)
 }
 
 // timerUntil fires at the deadline, but not at once: after a pause of this process,
