@@ -7,6 +7,7 @@ from ._clock import now
 from ._errors import Error, Interrupted
 from ._network import out_of_descriptors
 from ._runtime import Background, Runtime
+from ._threads import out_of_threads
 from ._transport import Transport
 
 CHECK_INTERVAL = 10.0
@@ -62,7 +63,11 @@ class Check:
         if now() - self._outage.checked_at < CHECK_INTERVAL:
             return
         self._outage.checked_at = now()
-        self._running = self._runtime.start(self._run())
+        try:
+            self._running = self._runtime.start(self._run())
+        except RuntimeError as error:
+            if not out_of_threads(error):  # the wait itself needs no thread
+                raise
 
     def stop(self) -> None:
         self._stopped = True

@@ -37,12 +37,16 @@ def log_exit(key: str, error: SystemExit) -> None:
         log.error("locksidecar: schedule %r cannot run: the work has called sys.exit", key, exc_info=error)
 
 
+def is_killed(error: BaseException) -> bool:
+    """Recognizes gevent's cancellation."""
+    return isinstance(error, getattr(sys.modules.get("greenlet"), "GreenletExit", ()))
+
+
 def is_stop(error: BaseException) -> bool:
     if isinstance(error, BaseExceptionGroup):
         return all(map(is_stop, error.exceptions))
 
-    greenlet_exit = getattr(sys.modules.get("greenlet"), "GreenletExit", ())  # gevent's cancellation
-    if isinstance(error, (asyncio.CancelledError, KeyboardInterrupt, greenlet_exit)):
+    if isinstance(error, (asyncio.CancelledError, KeyboardInterrupt)) or is_killed(error):
         return True
     if isinstance(error, RuntimeError) and _process.current().exiting:
         return True  # the interpreter starts no more threads
