@@ -50,6 +50,23 @@ func TestJavaSpecifics(t *testing.T) {
 		launch(t, startSidecar(t), "Schedules").WantExit(7) // the last test exits from its work
 	})
 
+	t.Run("ways_to_stop", func(t *testing.T) {
+		t.Parallel()
+		launch(t, startSidecar(t), "Stopping").WantExit(0)
+	})
+
+	for _, mode := range []string{"endless", "interrupted", "exit", "exit_async"} {
+		t.Run("callback_after_loss/"+mode, func(t *testing.T) {
+			t.Parallel()
+			launch(t, startSidecar(t), "BlockedCallback", mode).WantExit(0, "passed")
+		})
+	}
+
+	t.Run("failures_of_the_jvm", func(t *testing.T) {
+		t.Parallel()
+		testFailuresOfTheJVM(t, command[:len(command)-1])
+	})
+
 	t.Run("exit_from_lost_during_shutdown", func(t *testing.T) {
 		t.Parallel()
 		s := startSidecar(t)

@@ -58,6 +58,9 @@ public interface Locks {
    * again. If the caller is interrupted, it interrupts the work, waits for it to end, releases the
    * lock and throws. Otherwise it returns or throws when the work does. {@link Lock#lost} completes
    * before each release, so timers and threads that watch it stop too.
+   *
+   * <p>After a loss, no term begins during {@link System#exit}. This method throws
+   * InterruptedException instead.
    */
   <E extends Exception> void lead(String key, LockOptions options, Work<E> work)
       throws E, InterruptedException;

@@ -30,7 +30,10 @@ final class Release {
   long validForMs() {
     try {
       return check(TIMEOUT_MS).number("valid_for_ms").orElse(0);
-    } catch (LockException | InterruptedException e) {
+    } catch (LockException e) {
+      return 0;
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt(); // this can be the application's thread
       return 0;
     }
   }
