@@ -11,24 +11,34 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-// writeReadmeTests writes the unit test and the fixture of a README's section "Testing" to a
-// new directory. The format of their names gets the number of the block.
-func writeReadmeTests(t *testing.T, readme, nameFormat string) (dir string, paths []string) {
+var codeBlock = regexp.MustCompile("(?s)\n```[a-z]+\n(.*?)```\n")
+
+// readmeBlocks returns the code blocks of one section, which must have this many.
+func readmeBlocks(t *testing.T, readme, heading string, want int) (blocks []string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(sidecartest.Root, readme))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## Testing\n")
-	blocks := regexp.MustCompile("(?s)\n```[a-z]+\n(.*?)```\n").FindAllStringSubmatch(section, -1)
-	if len(blocks) != 2 {
-		t.Fatalf("%s has %d code blocks under Testing, want 2", readme, len(blocks))
+	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, match := range codeBlock.FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, match[1])
 	}
+	if len(blocks) != want {
+		t.Fatalf("%s has %d code blocks under %q, want %d", readme, len(blocks), heading, want)
+	}
+	return blocks
+}
 
+// writeReadmeTests writes the unit test and the fixture of a README's section "Testing" to a
+// new directory. The format of their names gets the number of the block.
+func writeReadmeTests(t *testing.T, readme, nameFormat string) (dir string, paths []string) {
+	t.Helper()
 	dir = t.TempDir()
-	for i, block := range blocks {
+	for i, block := range readmeBlocks(t, readme, "Testing", 2) {
 		paths = append(paths, filepath.Join(dir, fmt.Sprintf(nameFormat, i)))
-		if err := os.WriteFile(paths[i], []byte(block[1]), 0o600); err != nil {
+		if err := os.WriteFile(paths[i], []byte(block), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
