@@ -89,7 +89,7 @@ func (h *backupHosts) write(name, text string) {
 }
 
 func (h *backupHosts) start(sidecar *sidecartest.Process, arguments string) *sidecartest.Process {
-	line := fmt.Sprintf(`cd "$0" && PATH=$PWD:$PATH exec %s %s -- %s`, sidecartest.Binary(h.t), arguments, h.command)
+	line := fmt.Sprintf(`cd "$0" && PATH=$PWD:$PATH exec locksidecar %s -- %s`, arguments, h.command)
 	return start(h.t, sidecar, "sh", "-c", line, h.dir)
 }
 

@@ -24,7 +24,7 @@ func probeLeaderAndStandby(t *testing.T, r *reader) {
 	}
 	script, timeout := match[1], match[2]
 	passes := func(pod serverPod) bool {
-		local := strings.NewReplacer("/opt/locksidecar/locksidecar", sidecartest.Binary(t), "localhost:8080", "127.0.0.1:"+pod.port)
+		local := strings.NewReplacer("/opt/locksidecar/locksidecar", shellQuote(sidecartest.Binary(t)), "localhost:8080", "127.0.0.1:"+pod.port)
 		return start(t, pod.sidecar, "timeout", timeout, "sh", "-c", local.Replace(script)).WaitExit() == 0
 	}
 

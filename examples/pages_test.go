@@ -84,14 +84,14 @@ func serveCommand(t *testing.T, command string) *sidecartest.Process {
 
 const exampleRedis = "redis.example:6379"
 
-// localize points code at the binary under test, and at a new Redis if it uses one.
+// localize points shell code at the binary under test, and at a new Redis if it uses one.
 func localize(t *testing.T, code string) string {
 	t.Helper()
 	if strings.Contains(code, exampleRedis) {
 		code = strings.ReplaceAll(code, exampleRedis, redistest.Start(t).Addr())
 	}
 
-	binary := sidecartest.Binary(t)
+	binary := shellQuote(sidecartest.Binary(t))
 	return strings.NewReplacer("/usr/local/bin/locksidecar", binary, "bin/locksidecar", binary).Replace(code)
 }
 

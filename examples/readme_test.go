@@ -77,7 +77,7 @@ func TestReadmeExecAndLibrary(t *testing.T) {
 	python := strings.Replace(findBlock(t, "README.md", "import locksidecar"), `print("working")`, `__import__("os").system('echo "working"')`, 1)
 	for example, code := range map[string]string{
 		"exec":   findBlock(t, "README.md", "locksidecar exec"),
-		"Python": "PYTHONPATH=" + sidecartest.Root + "/clients/python/src /usr/bin/python3 -B - <<'END'\n" + python + "END",
+		"Python": "PYTHONPATH=" + shellQuote(sidecartest.Root) + "/clients/python/src /usr/bin/python3 -B - <<'END'\n" + python + "END",
 	} {
 		for name, test := range map[string]func(snippet){
 			"long work keeps the lock": snippet.keepsLockDuringLongWork,
