@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // Readers combine these examples on one Redis, where a sidecar with a shorter guard would warn.
@@ -54,12 +55,29 @@ func TestClientReadmesSetTTLThatRestartGuardAllows(t *testing.T) {
 
 // A job can be the first to reach a restarted Redis, and must then wait for the whole restart guard.
 func TestExamplesWaitForLongerThanTheRestartGuard(t *testing.T) {
-	wait := regexp.MustCompile(`(?:--wait |wait=|WAIT:-)([1-9]\d*)([smh]?)\b`) // Python's have no unit
+	wait := regexp.MustCompile(`(?:--wait |wait=|WAIT:-|'wait' => '|wait: '|locksidecar wait .*--max )([1-9]\d*)([smh]?)\b`) // Python's have no unit
+	parse := func(number, unit string) time.Duration {
+		d, err := time.ParseDuration(number + cmp.Or(unit, "s"))
+		verify.NoError(t, err)
+		return d
+	}
 
 	// The README's pod and the webhook have a running sidecar. redis-py's parameter is only translated.
 	notAJob := regexp.MustCompile(`kubectl exec -q b|create-invoice|blocking_timeout`)
 	files := append(pages(), jobsGuide, redisPage, "docs/commands.md", "docs/deploy/release-on-exit.md",
-		"clients/python/README.md", "examples/python/once.py", "examples/shell/bound.sh")
+		"clients/python/README.md", "examples/python/once.py", "examples/shell/bound.sh",
+		"examples/python/stock.py", "examples/python/worker.py", "examples/python/workers.py")
+
+	// docs/guides/http-clients.md asks for a read timeout of at least the wait and 10 s.
+	for _, script := range heartbeatWorkers {
+		file := "examples/" + script
+		files = append(files, file)
+		got := parse(findAll(t, file, `timeout(?:' =>|:) (\d+)`)[0][1], "s")
+		match := findAll(t, file, wait.String())[0]
+		if want := parse(match[1], match[2]) + 10*time.Second; got < want {
+			t.Errorf("%s has a read timeout of %v, want at least %v", file, got, want)
+		}
+	}
 
 	waits := 0
 	for _, file := range files {
@@ -69,7 +87,7 @@ func TestExamplesWaitForLongerThanTheRestartGuard(t *testing.T) {
 			}
 			for _, match := range wait.FindAllStringSubmatch(line, -1) {
 				waits++
-				if got, err := time.ParseDuration(match[1] + cmp.Or(match[2], "s")); err != nil || got <= 30*time.Second {
+				if parse(match[1], match[2]) <= 30*time.Second {
 					t.Errorf("%s has %s, want a wait of more than 30s", file, match[0])
 				}
 			}

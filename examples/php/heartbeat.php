@@ -18,7 +18,7 @@ function call(string $method, string $path, array $parameters): array
         'header' => 'Content-Type: application/x-www-form-urlencoded',
         'content' => http_build_query($parameters),
         'ignore_errors' => true, // also read the body of an error response
-        'timeout' => 60,
+        'timeout' => 70, // seconds; at least 10 more than the wait for the lock
     ]]));
     if ($response === false) {
         return [0, null];
@@ -28,7 +28,7 @@ function call(string $method, string $path, array $parameters): array
 }
 
 $path = '/locks/' . rawurlencode($key);
-[$status, $grant] = call('POST', $path, ['renew' => 'false', 'ttl' => "{$ttl}s", 'wait' => '30s']);
+[$status, $grant] = call('POST', $path, ['renew' => 'false', 'ttl' => "{$ttl}s", 'wait' => '1m']);
 if ($status !== 201) {
     fwrite(STDERR, "not acquired: {$grant['code']}\n");
     exit(75);

@@ -13,7 +13,8 @@ TTL = 6 # seconds; a step of work must take less than a third of it
 def call(method, path, parameters)
   request = Net::HTTP.const_get(method).new(path)
   request.set_form_data(parameters)
-  response = Net::HTTP.start(BASE.host, BASE.port, read_timeout: 60) { |http| http.request(request) }
+  # The read timeout must be at least 10 s longer than the wait for the lock.
+  response = Net::HTTP.start(BASE.host, BASE.port, read_timeout: 70) { |http| http.request(request) }
   [response.code.to_i, response.body.to_s.empty? ? nil : JSON.parse(response.body)]
 end
 
@@ -28,7 +29,7 @@ $stdout.sync = true
 path = "/locks/#{ERB::Util.url_encode(ARGV[0])}"
 steps = Integer(ARGV[1] || 1000)
 
-status, grant = call(:Post, path, renew: false, ttl: "#{TTL}s", wait: '30s')
+status, grant = call(:Post, path, renew: false, ttl: "#{TTL}s", wait: '1m')
 exit_with(75, "not acquired: #{grant['code']}") unless status == 201
 identity = { fencing_token: grant['fencing_token'] }
 puts "held #{grant['fencing_token']}"
