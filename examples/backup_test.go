@@ -88,8 +88,8 @@ func (h *backupHosts) write(name, text string) {
 	verify.NoError(h.t, os.WriteFile(filepath.Join(h.dir, name), []byte(text), 0o600))
 }
 
-func (h *backupHosts) start(sidecar *sidecartest.Process, arguments string) *sidecartest.Process {
-	line := fmt.Sprintf(`cd "$0" && PATH=$PWD:$PATH exec locksidecar %s -- %s`, arguments, h.command)
+func (h *backupHosts) start(sidecar *sidecartest.Process, job string) *sidecartest.Process {
+	line := fmt.Sprintf(`cd "$0" && PATH=$PWD:$PATH exec %s -- %s`, job, h.command)
 	return start(h.t, sidecar, "sh", "-c", line, h.dir)
 }
 
@@ -110,7 +110,7 @@ func (h *backupHosts) wantContent(name, want string) {
 func (h *backupHosts) underExec() {
 	// No tick passes during the test.
 	tick := time.Now().UTC().Add(-9 * time.Hour)
-	job := fmt.Sprintf("exec --cron 'CRON_TZ=UTC 0 %d * * *' --max-delay 12h backup", tick.Hour())
+	job := fmt.Sprintf("locksidecar exec --cron 'CRON_TZ=UTC 0 %d * * *' --max-delay 12h backup", tick.Hour())
 	h.write("shop.gz", "previous")
 
 	failing := h.start(h.a, job)
@@ -132,7 +132,16 @@ func (h *backupHosts) underExec() {
 }
 
 func (h *backupHosts) underSchedule() {
-	const job = "schedule --attempts 1 backup '@every 1s'"
+	h.runSchedule("locksidecar schedule --attempts 1 backup '@every 1s'")
+}
+
+// scheduleBackup runs a whole block, with its own flags.
+func scheduleBackup(t *testing.T, block string) {
+	job, command, _ := strings.Cut(everySecond(block), " -- ")
+	newBackupHosts(t, command).runSchedule(job)
+}
+
+func (h *backupHosts) runSchedule(job string) {
 	h.write("today", "monday")
 	h.write("shop-monday.gz", "previous")
 	a, b := h.start(h.a, job), h.start(h.b, job)

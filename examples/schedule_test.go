@@ -229,6 +229,8 @@ func main() {
 }
 
 func scheduleCommand(t *testing.T, r *reader) {
+	scheduleBackup(t, r.next("sh"))
+
 	// Each run lasts until it has both its response and SIGTERM. If a run ended earlier, the
 	// signal could reach the next tick's script before its trap, and the exit code would be 143.
 	const report = `#!/bin/sh
