@@ -7,7 +7,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import locksidecar
-from support import TIMEOUT, run_program, send, states
+from support import TIMEOUT, eventually, run_program, send, states
 
 locks = locksidecar.Client()
 
@@ -95,13 +95,20 @@ class AsyncioTest(unittest.IsolatedAsyncioTestCase):
             pass
 
     async def test_lead_warns_if_its_own_task_is_canceled_after_a_loss(self):
-        async def work(lock):
+        async def waits(lock):
             revoke(lock)
             await cancel_own_task(lock)
 
-        with self.assertLogs("locksidecar", "WARNING") as logs, self.assertRaises(asyncio.CancelledError):
-            await asyncio.create_task(lead(self.id(), work))
-        self.assertEqual(len(logs.records), 1, logs.output)
+        async def returns_first(lock):
+            self.watcher = asyncio.create_task(cancel_at_loss(lock, asyncio.current_task()))
+            revoke(lock)
+            eventually("the lock is lost", lambda: not lock.held())
+
+        for work in (waits, returns_first):
+            with self.subTest(work.__name__):
+                with self.assertLogs("locksidecar", "WARNING") as logs, self.assertRaises(asyncio.CancelledError):
+                    await asyncio.create_task(lead(self.id(), work))
+                self.assertEqual(len(logs.records), 1, logs.output)
 
     async def test_canceled_inner_task_ends_lead_without_a_loss(self):
         async def work(lock):
@@ -116,23 +123,21 @@ class AsyncioTest(unittest.IsolatedAsyncioTestCase):
 
 class ThreadsTest(unittest.TestCase):
     def lead_and_lose(self, stop):
-        terms = []
-
         def work(lock):
-            terms.append(lock)
-            if len(terms) == 1:
-                revoke(lock)
-                lock.lost.wait()
-                stop()
-            return len(terms)
+            revoke(lock)
+            lock.lost.wait()
+            stop()
 
-        return locks.lead(self.id(), work)
+        locks.lead(self.id(), work)
 
-    def test_lead_continues_after_the_work_has_canceled_its_event_loop(self):
+    def test_canceled_event_loop_of_the_work_ends_lead_with_a_warning(self):
+        """That can be the program's shutdown."""
+
         async def cancel():
             asyncio.current_task().cancel()
 
-        self.assertEqual(self.lead_and_lose(lambda: asyncio.run(cancel())), 2)
+        with self.assertLogs("locksidecar", "WARNING"), self.assertRaises(asyncio.CancelledError):
+            self.lead_and_lose(lambda: asyncio.run(cancel()))
 
     def test_exit_is_logged_if_it_ends_only_a_thread(self):
         with self.assertNoLogs("locksidecar"), self.assertRaises(SystemExit):

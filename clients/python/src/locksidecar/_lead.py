@@ -20,58 +20,63 @@ T = TypeVar("T")
 def lead_in_thread(key: str, new_block: Callable[[], Block], work: Callable[[Lock], T]) -> T:
     while True:
         block = new_block()
-        try:
-            with block as lock:
-                return not_deferred(work(lock))
-        except Exception:
-            if not block.lost:
-                raise
-        except asyncio.CancelledError:  # from the work's own event loop
-            if not block.told_of_loss:
-                raise
-        except BaseException as error:
-            warn_of_end(key, block, error)
-            raise
-        time.sleep(CAMPAIGN_PAUSE)
+        with EndWarning(key, lambda: block.told_of_loss):
+            try:
+                with block as lock:
+                    return not_deferred(work(lock))
+            except Exception:
+                if not block.lost:
+                    raise
+            time.sleep(CAMPAIGN_PAUSE)
 
 
 async def lead_in_task(key: str, new_block: Callable[[], Block], work: Callable[[AsyncLock], Awaitable[T]]) -> T:
     """The work runs in the caller's task, because programs rely on its context variables and anyio's shields."""
     cancellations = count_cancellations()
+
+    def stopped_at_loss() -> bool:
+        return block.told_of_loss and not shutdown.has_canceled_other_tasks()
+
     while True:
         block = new_block()
-        with closing(LoopShutdown()) as shutdown:
+        with closing(LoopShutdown()) as shutdown, EndWarning(key, stopped_at_loss):
             try:
                 async with block as lock:
                     return await awaitable(work(lock))
             except Exception:
                 if not block.lost:
                     raise
-            except asyncio.CancelledError as error:
-                if not block.told_of_loss or shutdown.has_canceled_other_tasks():
-                    raise
+            except asyncio.CancelledError:
                 # Work that cancels another task and awaits it gets this exception too, but this task's
                 # count then stays the same. A higher count can be a shutdown, which must not be ignored.
-                if count_cancellations() > cancellations:
-                    warn_of_end(key, block, error)
+                if not stopped_at_loss() or count_cancellations() > cancellations:
                     raise
-            except BaseException as error:
-                warn_of_end(key, block, error)
-                raise
             shutdown.raise_if_begun()
-
-        await asyncio.sleep(CAMPAIGN_PAUSE)
+            await asyncio.sleep(CAMPAIGN_PAUSE)  # a watcher's cancellation can arrive after the work has returned
         reset_cancellations(cancellations)  # or the next term's own timeouts could fail; see TimeLimit
 
 
-def warn_of_end(key: str, block: Block, error: BaseException) -> None:
-    """A canceled task, a killed greenlet and a thread that calls sys.exit all end without a message."""
-    on_main_thread = threading.current_thread() is threading.main_thread()
-    ends_process = on_main_thread and isinstance(error, (KeyboardInterrupt, SystemExit))
-    if block.told_of_loss and not ends_process:
+class EndWarning:
+    """A canceled task, a killed greenlet and a thread that calls sys.exit would all end without a message.
+
+    contextlib.contextmanager would assign to the work's exception, which a frozen dataclass refuses.
+    """
+
+    def __init__(self, key: str, stopped_at_loss: Callable[[], bool]) -> None:
+        self._key = key
+        self._stopped_at_loss = stopped_at_loss
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is None or not self._stopped_at_loss():
+            return
+        if issubclass(kind, (KeyboardInterrupt, SystemExit)) and threading.current_thread() is threading.main_thread():
+            return  # the process ends
         log.warning(
             "locksidecar: the leader of %r has ended with %s after a loss, and does not wait for the lock again; "
             "unless this is a shutdown, let the work return at a loss",
-            key,
-            type(error).__name__,
+            self._key,
+            kind.__name__,
         )
