@@ -11,6 +11,7 @@ import java.util.logging.Logger;
 
 /** Tests what lead does after a loss whose callback never returns. */
 public final class BlockedCallback {
+  private static final Duration TTL = Duration.ofSeconds(4);
   private static final Locks LOCKS = new LockClient();
   private static final Logger LOGGER = Logger.getLogger("io.github.locksidecar");
   private static final List<String> LOG = new CopyOnWriteArrayList<>();
@@ -30,35 +31,36 @@ public final class BlockedCallback {
       PASSED.join();
     }));
 
+    final long start = System.nanoTime();
     if (args[0].equals("endless")) {
       nextTermWaitsForOneTtl();
     } else if (args[0].equals("interrupted")) {
       interruptEndsTheWait();
     } else if (args[0].equals("exit")) {
-      wantEnd(() -> System.exit(0));
-      wantEnd(() -> {}); // as in a loop that retries lead
+      wantEnd(TTL, () -> System.exit(0));
+      wantEnd(TTL, () -> {}); // as in a loop that retries lead
     } else {
-      wantEnd(() -> {
+      wantEnd(TTL, () -> {
         new Thread(() -> System.exit(0)).start();
         EXITING.join();
       });
+    }
+    if (!args[0].equals("interrupted")) {
+      Stopping.want("lead has waited", System.nanoTime() - start >= TTL.toNanos(), true);
     }
     System.out.println("passed");
     PASSED.complete(null);
   }
 
   private static void nextTermWaitsForOneTtl() throws IOException, InterruptedException {
-    Duration ttl = Duration.ofSeconds(4);
-    long start = System.nanoTime();
-    lead(ttl, PASSED::join);
-    Stopping.want("lead has waited", System.nanoTime() - start >= ttl.toNanos(), true);
+    lead(TTL, PASSED::join);
     Stopping.want("terms", TERMS.get(), 2);
     Stopping.want("the sources of warnings", LOG, List.of("warnOfRunningCallback"));
   }
 
-  private static void interruptEndsTheWait() throws IOException {
+  private static void interruptEndsTheWait() throws Exception {
     Thread caller = Thread.currentThread();
-    wantEnd(() -> {
+    wantEnd(Duration.ofHours(1), () -> {
       while (WORK.join().isAlive()) {
         Thread.yield();
       }
@@ -67,13 +69,14 @@ public final class BlockedCallback {
     });
   }
 
-  private static void wantEnd(Runnable callback) throws IOException {
+  private static void wantEnd(Duration ttl, Runnable callback) throws Exception {
     try {
-      lead(Duration.ofHours(1), callback);
+      lead(ttl, callback);
       throw new AssertionError("lead has returned after " + TERMS + " terms");
     } catch (InterruptedException expected) {
       Stopping.want("terms", TERMS.get(), 1);
       Stopping.want("warnings", LOG, List.of());
+      LOCKS.acquire("k", Duration.ZERO).close();
     }
   }
 

@@ -15,7 +15,9 @@ import java.net.URI;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Supplier;
 import java.util.logging.Level;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
@@ -39,6 +41,7 @@ public final class Specifics {
     nestedLockLogsOneWarning();
     leadTellsWatchersBeforeTheRelease();
     leadWaitsForCallbacksAtMostOneTtl();
+    lostBehavesLikeMinimalStage();
     testsCanCreateResults();
   }
 
@@ -157,6 +160,28 @@ public final class Specifics {
 
     want("lead has waited", System.nanoTime() - start >= ttl.toNanos(), true);
     want("the state", state("blocked"), "free");
+  }
+
+  /** Programs can depend on the order, because a callback that blocks delays the later ones. */
+  private static void lostBehavesLikeMinimalStage() throws InterruptedException {
+    var plain = new CompletableFuture<Void>();
+    List<Integer> want = register(plain::minimalCompletionStage);
+    plain.complete(null);
+
+    var got = new CompletableFuture<List<Integer>>();
+    LOCKS.lead("order", lock -> got.complete(register(lock::lost)));
+    want("the callbacks that ran", got.join(), want);
+  }
+
+  private static List<Integer> register(Supplier<CompletionStage<?>> lost) {
+    List<Integer> calls = new CopyOnWriteArrayList<>();
+    lost.get().toCompletableFuture().thenRun(() -> calls.add(1));
+    lost.get().thenRun(() -> calls.add(2)).toCompletableFuture().cancel(true);
+    CompletionStage<?> saved = lost.get();
+    saved.thenRun(() -> calls.add(3));
+    saved.thenRun(() -> calls.add(4));
+    saved.toCompletableFuture().cancel(true);
+    return calls;
   }
 
   private static String state(String key) {

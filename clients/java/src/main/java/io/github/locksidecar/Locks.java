@@ -59,8 +59,8 @@ public interface Locks {
    * lock and throws. Otherwise it returns or throws when the work does. {@link Lock#lost} completes
    * before each release, so timers and threads that watch it stop too.
    *
-   * <p>After a loss, no term begins during {@link System#exit}. This method throws
-   * InterruptedException instead.
+   * <p>After a loss, no term begins during {@link System#exit}. If the JVM is still running one TTL
+   * after a term would have begun, this method throws InterruptedException.
    */
   <E extends Exception> void lead(String key, LockOptions options, Work<E> work)
       throws E, InterruptedException;

@@ -7,11 +7,20 @@ final class SystemExit {
   private SystemExit() {}
 
   static boolean isCalledBy(Thread thread) {
-    return isIn(thread.getStackTrace());
+    try {
+      return isIn(thread.getStackTrace());
+    } catch (SecurityException denied) {
+      return false;
+    }
   }
 
+  /** The JDK lists no virtual threads, so this misses their calls. */
   static boolean isCalled() {
-    return Thread.getAllStackTraces().values().stream().anyMatch(SystemExit::isIn);
+    try {
+      return Thread.getAllStackTraces().values().stream().anyMatch(SystemExit::isIn);
+    } catch (SecurityException denied) {
+      return false;
+    }
   }
 
   private static boolean isIn(StackTraceElement[] stack) {
