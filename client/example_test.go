@@ -20,7 +20,7 @@ func Example() {
 	err = locks.Do(context.Background(), "orders/42", func(ctx context.Context, lock *client.Lock) error {
 		fmt.Println("working on", lock.Key) // stop when ctx is canceled
 		return nil
-	}, client.Wait(30*time.Second))
+	}, client.Wait(time.Minute))
 
 	switch {
 	case errors.Is(err, client.ErrHeld):
