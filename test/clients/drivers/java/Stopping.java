@@ -39,6 +39,17 @@ public final class Stopping {
         lost.await();
       },
       "blocking-callback", lock -> withBlockingCallback(lock, held -> sleep()),
+      "timed-get", lock -> {
+        var lost = lock.lost().toCompletableFuture();
+        withBlockingCallback(lock, held -> {
+          READY.release();
+          try {
+            lost.get(600, SECONDS);
+          } finally {
+            want("the cleanup is interrupted", Thread.interrupted(), false);
+          }
+        });
+      },
       "get", lock -> {
         var lost = lock.lost().toCompletableFuture();
         withBlockingCallback(lock, held -> {
