@@ -95,3 +95,27 @@ func handOver(t *testing.T, sidecar *sidecartest.Process, exitCode int, startRep
 	third.WantExit(exitCode)
 	verify.Eventually(t, "the second replica leads again", func() bool { return second.Stdout.String() != steps })
 }
+
+// The interrupt of a loss arrives while a leader's cleanup shuts down its scheduler.
+func TestAdviceForSpringScheduler(t *testing.T) {
+	const program = `import java.util.concurrent.*;
+public class Server {
+	public static void main(String[] args) {
+		var scheduler = new org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler();
+		scheduler.setAwaitTerminationSeconds(60);
+		scheduler.initialize();
+		var started = new CompletableFuture<Void>();
+		var step = scheduler.submit(() -> {
+			started.complete(null);
+			new CompletableFuture<>().completeOnTimeout(0, 1, TimeUnit.SECONDS).join(); // slow, and ignores interrupts
+		});
+		started.join();
+		Thread.currentThread().interrupt();
+		%s;
+		System.out.println("the step has ended: " + step.isDone());
+	}
+}`
+	t.Parallel()
+	advice := findAll(t, "clients/java/README.md", "`([^`]*scheduler::shutdown[^`]*)`")[0][1]
+	start(t, new(sidecartest.Process), springCommand(t, fmt.Sprintf(program, advice))...).WantExit(0, "the step has ended: true")
+}

@@ -98,7 +98,7 @@ func TestGoReadmeWaitsForEveryStep(t *testing.T) {
 
 func TestJavaReadmeWaitsForEveryStep(t *testing.T) {
 	t.Parallel()
-	block := readmeBlocks(t, "clients/java/README.md", stoppingSection, 1)[0]
+	block := readmeBlocks(t, "clients/java/README.md", stoppingSection, 2)[0]
 	wantOneSuccess(t, startSidecar(t), prepareJava(t, writeFile(t, "Steps.java", fmt.Sprintf(javaSteps, block))))
 }
 
