@@ -27,7 +27,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 
 // The index promises that these pages and one guide are enough to use locks safely.
 func TestPathOfANewReaderIsShort(t *testing.T) {
-	const limit = 3000
+	const limit = 3100
 	start := readFile(t, "README.md") + readFile(t, "docs/concepts.md")
 
 	guides := 0

@@ -53,7 +53,7 @@ func TestBackupThroughAPipe(t *testing.T) {
 		t.Parallel()
 		const page = "docs/exec.md"
 		shell := findAll(t, page, "On Alpine.* write `(.*?)`")[0][1]
-		_, script, _ := strings.Cut(backupCommand.FindString(readFile(t, page)), " -c")
+		_, script, _ := strings.Cut(backupCommand.FindString(readFile(t, page)), " -ec")
 		newBackupHosts(t, "busybox "+shell+script).underExec()
 	})
 }

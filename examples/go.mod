@@ -6,6 +6,7 @@ go 1.26.0
 require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/redis/go-redis/v9 v9.24.1
+	go.yaml.in/yaml/v3 v3.0.5
 	modernc.org/sqlite v1.64.0
 )
 

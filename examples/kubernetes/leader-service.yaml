@@ -71,7 +71,8 @@ spec:
               done &
 
               # Replace the rest with: exec your-server --port 8080
-              trap 'kill $!; exit' TERM
+              # See docs/exec.md#your-own-command.
+              trap 'kill $!; wait $! 2>/dev/null; exit' TERM
               echo "leading with fencing token $LOCK_FENCING_TOKEN"
-              while :; do sleep 5 & wait $!; done
+              while :; do sleep 5 & wait $! || exit; done
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
