@@ -96,11 +96,16 @@ func handOver(t *testing.T, sidecar *sidecartest.Process, exitCode int, startRep
 	verify.Eventually(t, "the second replica leads again", func() bool { return second.Stdout.String() != steps })
 }
 
-// The interrupt of a loss arrives while a leader's cleanup shuts down its scheduler.
+// The interrupt of a loss arrives while a leader's cleanup shuts down its scheduler. The common pool is busy.
 func TestAdviceForSpringScheduler(t *testing.T) {
 	const program = `import java.util.concurrent.*;
 public class Server {
 	public static void main(String[] args) {
+		System.setProperty("java.util.concurrent.ForkJoinPool.common.parallelism", "2");
+		var busy = new Semaphore(0);
+		for (int i = 0; i < 2; i++) CompletableFuture.runAsync(() -> { busy.release(); new Semaphore(0).acquireUninterruptibly(); });
+		busy.acquireUninterruptibly(2);
+
 		var scheduler = new org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler();
 		scheduler.setAwaitTerminationSeconds(60);
 		scheduler.initialize();

@@ -19,8 +19,9 @@ import java.util.concurrent.*;
 public class Leader {
 	static Thread caller = Thread.currentThread();
 	static BlockingQueue<String> steps = new LinkedBlockingQueue<>();
+	static java.util.Set<Long> tokens = ConcurrentHashMap.newKeySet();
 	static void startDueJobs(long token) {
-		System.out.print("begins ");
+		System.out.print(tokens.add(token) ? "begins " : "continues ");
 		for (String event : steps.remove().split(",")) {
 			if (event.equals("failure")) throw new IllegalStateException();
 			if (event.equals("loss")) revoke(); else caller.interrupt();
@@ -62,8 +63,8 @@ func TestJavaReadmeLeaderWaitsForItsStep(t *testing.T) {
 func TestJavaReadmeWaitsForChildProcess(t *testing.T) {
 	const program = `public class Parent {
 	public static void main(String[] args) throws Exception {
-		var child = new ProcessBuilder("sh", "-c", "trap 'sleep 0.3; exit 3' TERM; echo; while :; do sleep 0.05; done").start();
-		child.getInputStream().read();
+		var child = new ProcessBuilder("sh", "-c", "trap 'sleep 0.3; echo stopping; exit 3' TERM; touch ready; while :; do sleep 0.05; done").inheritIO().start();
+		while (!new java.io.File("ready").exists()) Thread.sleep(10);
 		Thread.currentThread().interrupt();
 		%s;
 		System.exit(child.exitValue());
@@ -75,5 +76,5 @@ func TestJavaReadmeWaitsForChildProcess(t *testing.T) {
 	advice := regexp.MustCompile("child\\.destroy[^`]*").Find(readme)
 
 	java := prepareJava(t, writeFile(t, "Parent.java", fmt.Sprintf(program, advice)))
-	sidecartest.Launch(t, sidecartest.Command(t, java[0], nil, java[1:]...)).WantExit(3)
+	sidecartest.Launch(t, sidecartest.Command(t, java[0], nil, java[1:]...)).WantExit(3, "stopping")
 }
