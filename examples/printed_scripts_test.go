@@ -21,7 +21,7 @@ type scriptKind int
 const (
 	pastedScript scriptKind = iota // locks by itself, and becomes part of the reader's script
 	jobScript                      // ends with its work
-	leaderScript                   // repeats its work in the background, under exec
+	leaderScript                   // runs under exec --signal-command-only
 	workerScript                   // repeats its work, and relies on release-on-exit
 )
 
@@ -96,12 +96,11 @@ func manifestScripts(t *testing.T) map[string]printedScript {
 		}
 	}
 
-	sleep := regexp.MustCompile(`sleep 5`)
 	add(jobScript, wholeScript, "kubernetes/job.yaml", "kubernetes/cronjob.yaml", "kubernetes/migration.yaml", "kubernetes/schedule.yaml")
-	add(jobScript, sleep, "compose/compose.yaml", "compose/compose.postgres.yaml")
+	add(jobScript, regexp.MustCompile(`sleep 5`), "compose/compose.yaml", "compose/compose.postgres.yaml")
 	add(workerScript, regexp.MustCompile(`sleep 1[^;\n]*# replace with your work`), "kubernetes/curl.yaml", "kubernetes/curl-without-chart.yaml")
-	add(leaderScript, sleep, "kubernetes/deployment.yaml", "kubernetes/kustomize/deployment.yaml", "kubernetes/statefulset.yaml",
-		"kubernetes/without-chart.yaml", "kubernetes/leader-service.yaml")
+	add(leaderScript, regexp.MustCompile(`exec sleep infinity`), "kubernetes/deployment.yaml", "kubernetes/kustomize/deployment.yaml",
+		"kubernetes/statefulset.yaml", "kubernetes/without-chart.yaml", "kubernetes/leader-service.yaml")
 
 	// schedule does not exit with its run, so exec takes its place.
 	schedule := scripts["kubernetes/schedule.yaml"]

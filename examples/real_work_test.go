@@ -2,6 +2,7 @@ package examples
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -13,7 +14,7 @@ import (
 
 // realWork is what a reader puts in and around a script. No line may print "unreachable".
 type realWork struct {
-	kinds               []scriptKind
+	onlyPasted          bool
 	before, work, after string
 	exitCode            int
 	output              string
@@ -25,31 +26,28 @@ func TestPrintedScriptsWithRealWork(t *testing.T) {
 	scripts := manualScripts(t)
 	maps.Copy(scripts, manifestScripts(t))
 
-	pasted := []scriptKind{pastedScript}
-	foreground := []scriptKind{pastedScript, jobScript, workerScript}
-	all := append([]scriptKind{leaderScript}, foreground...)
 	const fail, unreachable = "sh -c 'exit 3'", "echo unreachable"
 
 	tests := map[string]realWork{
-		"failed first line": {kinds: all, work: fail + "\n" + unreachable, exitCode: 3},
-		"failed function":   {kinds: all, before: "work() { " + fail + "; " + unreachable + "; }", work: "work", exitCode: 3},
-		"failed list":       {kinds: all, work: fail + " && " + unreachable, exitCode: 3},
-		"exit 3":            {kinds: all, work: "exit 3", exitCode: 3},
-		"own trap":          {kinds: foreground, work: "trap 'echo cleaned' EXIT; " + fail, exitCode: 3, output: "cleaned"},
-		"input":             {kinds: foreground, work: "sed s/data/received/", output: "received"},
-		"input from a file": {kinds: all, before: "echo data >file", work: "sed s/data/received/ <file", output: "received"},
-		"exit 0":            {kinds: pasted, work: "exit 0", after: "echo later", output: "later"},
-		"variables":         {kinds: pasted, before: "key=a owner=b result=c; set -- d", work: `echo "$key$owner$result$1"`, output: "abcd"},
-		"shell options":     {kinds: pasted, before: "options=$-", work: "true", after: `[ "$-" = "$options" ] && echo same`, output: "same"},
-		"failure in a loop": {kinds: pasted, before: "for turn in 1 2; do", work: fail, after: unreachable + "; done", exitCode: 3},
+		"failed first line": {work: fail + "\n" + unreachable, exitCode: 3},
+		"failed function":   {before: "work() { " + fail + "; " + unreachable + "; }", work: "work", exitCode: 3},
+		"failed list":       {work: "sh -c '[ -e failed ] || { touch failed; exit 3; }' && " + unreachable, exitCode: 3},
+		"exit 3":            {work: "exit 3", exitCode: 3},
+		"own trap":          {work: "trap 'echo cleaned' EXIT; " + fail, exitCode: 3, output: "cleaned"},
+		"input":             {work: "sed s/data/received/", output: "received"},
+		"input from a file": {before: "echo data >file", work: "sed s/data/received/ <file", output: "received"},
+		"exit 0":            {onlyPasted: true, work: "exit 0", after: "echo later", output: "later"},
+		"variables":         {onlyPasted: true, before: "key=a owner=b result=c; set -- d", work: `echo "$key$owner$result$1"`, output: "abcd"},
+		"shell options":     {onlyPasted: true, before: "options=$-", work: "true", after: `[ "$-" = "$options" ] && echo same`, output: "same"},
+		"failure in a loop": {onlyPasted: true, before: "for turn in 1 2; do", work: fail, after: unreachable + "; done", exitCode: 3},
 
 		// For a message, the later turns are duplicates.
-		"loop": {kinds: pasted, before: "seq 3 | while read -r turn; do", work: "true", after: `echo "after $turn"; done`, output: "after 3"},
+		"loop": {onlyPasted: true, before: "seq 3 | while read -r turn; do", work: "true", after: `echo "after $turn"; done`, output: "after 3"},
 	}
 
 	for name, script := range scripts {
 		for work, tt := range tests {
-			if !slices.Contains(tt.kinds, script.kind) {
+			if tt.onlyPasted && script.kind != pastedScript {
 				continue
 			}
 			for _, shell := range shells {
@@ -68,7 +66,7 @@ func (w realWork) run(t *testing.T, script printedScript, shell []string) {
 	edited.code = w.before + "\n" + edited.code + "\n" + w.after
 	process := edited.start(t, sidecar, shell)
 
-	if w.exitCode == 0 && (script.kind == leaderScript || script.kind == workerScript) {
+	if w.exitCode == 0 && script.kind == workerScript {
 		process.Await(w.output)
 		return
 	}
@@ -96,6 +94,7 @@ func TestLeaderManifestsLetTheirWorkShutDown(t *testing.T) {
 			continue
 		}
 		script.wrapper = slices.Concat(script.wrapper[:2], []string{"--kill-after=0"}, script.wrapper[2:])
+		script.placeholder = regexp.MustCompile(`sleep infinity`)
 		for _, shell := range shells {
 			t.Run(name+"/"+shell[0], func(t *testing.T) {
 				t.Parallel()
@@ -104,6 +103,12 @@ func TestLeaderManifestsLetTheirWorkShutDown(t *testing.T) {
 				leader.Signal(syscall.SIGTERM)
 				leader.WaitExit()
 				verify.Contains(t, "output", leader.Stdout.String(), "finished")
+
+				// A trap that signaled only the end of a pipe would wait forever.
+				piped := script.withWork(t, server+" | cat").start(t, sidecartest.Start(t), shell)
+				piped.Await("step begins")
+				piped.Signal(syscall.SIGTERM)
+				piped.WantExit(128 + int(syscall.SIGTERM))
 			})
 		}
 	}

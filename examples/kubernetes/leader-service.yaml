@@ -70,9 +70,7 @@ spec:
                 sleep 5
               done &
 
-              # Replace the rest with: exec your-server --port 8080
-              # See docs/exec.md#your-own-command.
-              trap 'kill $!; wait $! 2>/dev/null; exit' TERM
+              # Replace sleep with your server on port 8080; see docs/exec.md#your-own-command.
               echo "leading with fencing token $LOCK_FENCING_TOKEN"
-              while :; do sleep 5 & wait $! || exit; done
+              exec sleep infinity # your program replaces the shell, so that it receives SIGTERM
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
