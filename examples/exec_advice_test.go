@@ -102,7 +102,7 @@ func TestAdviceForInitContainer(t *testing.T) {
 }
 
 func TestAdviceForCleanup(t *testing.T) {
-	traps := "cleanup() { echo cleaned; }\n" + findAll(t, execPage, "Clean up with `(.*?)`")[0][1]
+	traps := "cleanup() { echo cleaned; }\n" + findAll(t, execPage, "clean up with `(.*?)`")[0][1]
 	job := manifestScripts(t)["kubernetes/cronjob.yaml"]
 
 	for _, shell := range shells {

@@ -24,7 +24,7 @@ handles it once, and not for each run. With pipefail and the temporary file, a
 failed dump fails the run and keeps the previous backup:
 
     locksidecar schedule --attempts 5 backup 'CRON_TZ=UTC 0 3 * * *' -- \
-      bash -o pipefail -ec 'pg_dump shop | gzip >shop.tmp; mv shop.tmp shop-$(date +%F).gz'
+      bash -o pipefail -ec 'pg_dump shop | gzip >shop.tmp || exit; mv shop.tmp shop-$(date +%F).gz'
 
 Set --attempts. If CMD fails or its replica dies, the tick then starts again
 after a delay, up to that many times in all. Without the flag, each replica
