@@ -126,11 +126,15 @@ func testFailuresOfTheJVM(t *testing.T, java []string) {
 		j.Await("scheduled")
 		restore := j.denyThreads()
 		s.Signal(syscall.SIGCONT)
-		verify.Eventually(t, "three threads have failed", func() bool { return strings.Count(j.Stdout.String(), threadFailure) >= 3 })
+
+		// The JVM warns of any thread, so only the schedule's message shows that it has met the limit.
+		j.Await("keeps retrying")
+		failures := func() int { return strings.Count(j.Stdout.String(), threadFailure) }
+		earlier := failures()
+		verify.Eventually(t, "three more threads have failed", func() bool { return failures() >= earlier+3 })
 
 		restore()
 		j.Await("run 1")
-		j.Await("keeps retrying")
 		verify.Equal(t, "errors in the log", strings.Count(j.Stderr.String(), "keeps retrying"), 1)
 	})
 }
