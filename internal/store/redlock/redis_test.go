@@ -44,7 +44,7 @@ func openOnRedis(t testing.TB, servers []*redistest.Server) *redlock.Store {
 func TestSharedConformanceOnRedis(t *testing.T) {
 	servers := startRedis(t)
 	storetest.SharedConformance(t, func(t *testing.T, processes int) storetest.Fixture {
-		fixture := storetest.Fixture{NoSemaphores: true}
+		fixture := storetest.Fixture{NoSemaphores: true, ReleaseLag: 5 * time.Second}
 		for range processes {
 			fixture.Stores = append(fixture.Stores, openOnRedis(t, servers))
 		}

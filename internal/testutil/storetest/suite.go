@@ -29,6 +29,10 @@ type Fixture struct {
 
 	// NoSemaphores means that the store supports only exclusive and shared claims.
 	NoSemaphores bool
+
+	// ReleaseLag is how long a lock can still be reported as held after its release has returned.
+	// Redlock does not wait for every node. It is 0 for the other stores.
+	ReleaseLag time.Duration
 }
 
 // Pod is the holder label of the stores in a Fixture.
@@ -199,11 +203,14 @@ func (t *test) inspect(key store.Key) store.LockInfo {
 func (t *test) wantFree(key store.Key) {
 	t.Helper()
 	var info store.LockInfo
-	t.eventually("a known state of "+string(key), func() bool {
-		info = t.inspect(key)
-		return info.State != store.LockUnknown
-	})
-	if info != (store.LockInfo{State: store.LockFree}) {
+	isFree := func() bool {
+		t.eventually("a known state of "+string(key), func() bool {
+			info = t.inspect(key)
+			return info.State != store.LockUnknown
+		})
+		return info == store.LockInfo{State: store.LockFree}
+	}
+	if !verify.Poll(t.ReleaseLag, min(t.ReleaseLag, pollInterval), isFree) {
 		t.Fatalf("Inspect = %+v, want free and nothing else", info)
 	}
 }
