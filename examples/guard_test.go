@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -51,6 +52,13 @@ func TestClientReadmesSetTTLThatRestartGuardAllows(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestHelpExtendsLockUnderRestartGuard(t *testing.T) {
+	t.Parallel()
+	sidecar := sidecartest.Start(t, "REDIS_MODE=single", "REDIS_ADDRS="+startGuardedRedis(t), "REDIS_RESTART_GUARD=30s")
+	const acquire = "token=$(locksidecar lock nightly-report --wait 1m -o token)\n"
+	start(t, sidecar, "sh", "-ec", acquire+helpExample(t, "extend")).WantExit(0, "held")
 }
 
 // A job can be the first to reach a restarted Redis, and must then wait for the whole restart guard.

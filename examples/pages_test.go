@@ -119,6 +119,13 @@ func findAll(t *testing.T, path, pattern string) [][]string {
 	return matches
 }
 
+// helpExample returns the example in a command's help.
+func helpExample(t *testing.T, command string) string {
+	t.Helper()
+	help := start(t, new(sidecartest.Process), sidecartest.Binary(t), "help", command).WantExit(0).Stdout.String()
+	return regexp.MustCompile(`(?s)Examples:\n(.*?)Flags:`).FindStringSubmatch(help)[1]
+}
+
 // readFile reads a file of the repository.
 func readFile(t *testing.T, path string) string {
 	t.Helper()
