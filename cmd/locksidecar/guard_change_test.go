@@ -58,11 +58,13 @@ func TestErrorsForALongerTTLNameTheRestartGuard(t *testing.T) {
 		return commander{t: t, env: append(strings.Fields(settings), "REDIS_ADDRS="+r.Addr(), "LISTEN=127.0.0.1:0", "ADMIN_LISTEN=off")}
 	}
 
-	const advice = "LOCKSIDECAR_REDIS_RESTART_GUARD; raise it together with the TTL"
+	// A restart guard as long as a job would stop all locks for that long, so the alternative comes first.
+	const alternative = "long work needs no long TTL"
+	const advice = alternative + "; the maximum is set by LOCKSIDECAR_REDIS_RESTART_GUARD"
 	verify.Contains(t, "the response to a longer TTL", p.want(400, "invalid_ttl", "POST k?ttl=2m").Body, advice)
 	p.cli().want(exitUsage, "exec --ttl 2m k -- true", advice)
 	with("REDIS_RESTART_GUARD=30s").want(exitUsage, "exec --direct --ttl 2m k -- true", advice)
 	for _, ttl := range []string{"DEFAULT_TTL", "MAX_TTL"} {
-		with("REDIS_RESTART_GUARD=30s "+ttl+"=2m").want(2, "", "LOCKSIDECAR_"+ttl, "LOCKSIDECAR_REDIS_RESTART_GUARD", "raise both")
+		with("REDIS_RESTART_GUARD=30s "+ttl+"=2m").want(2, "", "LOCKSIDECAR_"+ttl, "LOCKSIDECAR_REDIS_RESTART_GUARD", alternative, "raise both")
 	}
 }

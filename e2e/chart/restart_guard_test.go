@@ -7,6 +7,9 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
+// A restart guard as long as a job would stop all locks for that long.
+const noLongTTL = "long work needs no long TTL"
+
 func guarded(guard string) values { return minimal().with("redis.restartGuard", guard) }
 
 func TestChangedRestartGuardAddsNothingToTheNotes(t *testing.T) {
@@ -23,7 +26,9 @@ func TestChangedRestartGuardAddsNothingToTheNotes(t *testing.T) {
 func TestNotesSayThatRestartGuardRefusesLongerTTLs(t *testing.T) {
 	for _, v := range []values{minimal(), guarded("30s")} {
 		notes := helmTemplate(t, loadChart(t, chartDir), v)[notesFile]
-		verify.Contains(t, "the notes", strings.Join(strings.Fields(notes), " "), "longer TTL are refused")
+		for _, want := range []string{"longer TTL are refused", noLongTTL} {
+			verify.Contains(t, "the notes", strings.Join(strings.Fields(notes), " "), want)
+		}
 	}
 }
 
@@ -45,8 +50,10 @@ func TestErrorsForALongerTTLNameTheValueThatLimitsIt(t *testing.T) {
 		_, refused := helm(chartDir, tt.v.with("locks.ttl", "2m"), kube)
 		for _, err := range []error{denied, refused} {
 			if err == nil || !strings.Contains(err.Error(), "30s") || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("%s: error = %v, want the maximum of 30s and %q", name, err, tt.want)
+				t.Fatalf("%s: error = %v, want the maximum of 30s and %q", name, err, tt.want)
 			}
+			before, _, _ := strings.Cut(err.Error(), tt.want)
+			verify.Contains(t, name+": the error before its advice", before, noLongTTL)
 		}
 	}
 }

@@ -34,10 +34,15 @@ func (s Settings) Advise(description string, reason store.Reason) string {
 	return description + "; " + text
 }
 
-// MaxTTLSource names the settings that a user must raise to allow a longer TTL.
-func (s Settings) MaxTTLSource() string {
+// noLongTTL precedes any advice to raise a limit on the TTL. Users ask for a TTL as long as their
+// job, and a restart guard of that length would stop all locks for as long.
+const noLongTTL = "a renewed lock outlasts its TTL, so long work needs no long TTL"
+
+// MaxTTLAdvice says what to do about a TTL above MaxTTL.
+func (s Settings) MaxTTLAdvice() string {
 	if s.MaxTTL == s.RedisRestartGuard {
-		return "LOCKSIDECAR_REDIS_RESTART_GUARD; raise it together with the TTL"
+		return noLongTTL + "; the maximum is set by LOCKSIDECAR_REDIS_RESTART_GUARD, which stops new locks " +
+			"for that long after a Redis restart; to survive longer outages, raise it together with the TTL"
 	}
-	return "LOCKSIDECAR_MAX_TTL"
+	return noLongTTL + "; the maximum is set by LOCKSIDECAR_MAX_TTL"
 }

@@ -97,16 +97,18 @@ func (l *loader) redisModeRules() []rule {
 }
 
 func (l *loader) redisTimingRules() []rule {
+	const advice = noLongTTL + "; to survive longer outages, raise both"
+
 	env := l.env
 	return []rule{{
 		variables: []*variable{&env.MaxTTL, &env.RedisRestartGuard},
 		violated:  l.RedisRestartGuard > 0 && l.MaxTTL > l.RedisRestartGuard,
-		message:   "must not exceed a nonzero LOCKSIDECAR_REDIS_RESTART_GUARD, or a restarted server could grant a lock that is still held; raise both",
+		message:   "must not exceed a nonzero LOCKSIDECAR_REDIS_RESTART_GUARD, or a restarted server could grant a lock that is still held; " + advice,
 		got:       both(l.MaxTTL, l.RedisRestartGuard),
 	}, {
 		variables: []*variable{&env.DefaultTTL, &env.RedisRestartGuard},
 		violated:  l.RedisRestartGuard > 0 && l.DefaultTTL > l.RedisRestartGuard,
-		message:   "must not exceed a nonzero LOCKSIDECAR_REDIS_RESTART_GUARD; raise both",
+		message:   "must not exceed a nonzero LOCKSIDECAR_REDIS_RESTART_GUARD; " + advice,
 		got:       both(l.DefaultTTL, l.RedisRestartGuard),
 	}, {
 		variables: []*variable{&env.RedisNodeTimeout, &env.StoreTimeout},

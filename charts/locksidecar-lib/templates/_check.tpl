@@ -79,10 +79,11 @@ If .storeName is set, .store and .redis are that entry of stores, and the messag
 {{- ternary $guard $maxTTL (lt (include "locksidecar._ms" $guard | int) (include "locksidecar._ms" $maxTTL | int)) -}}
 {{- end }}
 
-{{/* Says how to allow a longer TTL. */}}
+{{/* Says who needs a longer TTL, and how to allow it. */}}
 {{- define "locksidecar._maxTTLAdvice" -}}
+{{- print "A renewed lock outlasts its TTL, so long work needs no long TTL. " -}}
 {{- if eq (include "locksidecar._maxTTL" .) (include "locksidecar._restartGuard" .) -}}
-For a longer TTL, also raise {{ include "locksidecar._restartGuardValue" . }}
+To survive longer outages, also raise {{ include "locksidecar._restartGuardValue" . }}, which stops new locks for that long after a Redis restart
 {{- else -}}
 LOCKSIDECAR_MAX_TTL sets the maximum
 {{- end -}}
