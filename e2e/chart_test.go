@@ -63,6 +63,12 @@ func (h helm) kubectl(args ...string) string {
 	return out
 }
 
+// testLogs returns the logs of a release's failed test, with the flags that the manual gives.
+func (h helm) testLogs(release string) string {
+	h.Helper()
+	return h.kubectl("logs", "-l", "app.kubernetes.io/instance="+release, "--all-containers", "--prefix")
+}
+
 func (h helm) kubectlProgram() string { return filepath.Join(filepath.Dir(h.program), "kubectl") }
 
 // forSubtest returns a copy of h that reports to t.
@@ -270,7 +276,8 @@ func TestChartClusterIntegration(t *testing.T) {
 	t.Run("no Secret", func(t *testing.T) {
 		upgrade("redis.existingSecret=missing")
 		start := time.Now()
-		out, err := h.try(h.program, "test", "locks", "--logs")
+		_, err := h.try(h.program, "test", "locks")
+		out := h.forSubtest(t).testLogs("locks")
 		if err == nil || !strings.Contains(out, "LOCKSIDECAR_REDIS_PASSWORD_FILE") || time.Since(start) > time.Minute {
 			t.Errorf("helm test returned %v after %s, want it to fail within 1m and name the password file setting:\n%s", err, time.Since(start), out)
 		}

@@ -64,7 +64,7 @@ func TestChartWithLeases(t *testing.T) {
 	if _, err := s.client.CoreV1().Pods(s.namespace).Create(s.ctx(), pod, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	h.run("test", s.namespace, "--logs", "--timeout", "2m")
+	h.run("test", s.namespace, "--timeout", "2m")
 	if err := s.awaitReady(s.ctx(), s.namespace, "web", time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,8 @@ func TestChartWithLeases(t *testing.T) {
 		h := h.forSubtest(t)
 		role := strings.TrimSpace(h.kubectl("get", "roles", "--output=name"))
 		h.kubectl("patch", role, "--type=json", "--patch", `[{"op": "remove", "path": "/rules/0/verbs/2"}]`)
-		out, err := h.try(h.program, "test", s.namespace, "--logs", "--timeout", "2m")
+		_, err := h.try(h.program, "test", s.namespace, "--timeout", "2m")
+		out := h.testLogs(s.namespace)
 		if err == nil || !strings.Contains(out, " watch ") || !strings.Contains(out, "store.kubernetes.serviceAccounts") {
 			t.Errorf("helm test returned %v, want it to fail with the verb and the remedy:\n%s", err, out)
 		}

@@ -27,7 +27,7 @@ func TestNamespacesKeepTheirOwnLeases(t *testing.T) {
 	production := staging.newScenario(t, "production")
 	staging.loadExampleImages()
 	h := installForLeases(staging, staging.newScenario(t, "teams-release"), append(staging.alsoIn(production), leasesPerNamespace)...)
-	h.run("test", staging.namespace, "--logs", "--timeout", "2m")
+	h.run("test", staging.namespace, "--timeout", "2m")
 
 	for _, s := range []*scenario{staging, production} {
 		s.apply("cronjob.yaml")

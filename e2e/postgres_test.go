@@ -62,10 +62,8 @@ func TestPostgresAsDocumented(t *testing.T) {
 		kubectl exec other -- curl -sS -X POST localhost:5625/locks/demo`)
 	verify.Contains(t, "the second pod's response", out, `"code":"held"`)
 
-	out = term.run(`
-		kubectl delete --namespace locksidecar secret/locks
-		! helm test locksidecar --namespace locksidecar --logs`)
-	verify.Contains(t, "helm test without the Secret", out, "Secret-locks-in-namespace-locksidecar")
+	term.run("kubectl delete --namespace locksidecar secret/locks")
+	verify.Contains(t, "helm test without the Secret", term.failHelmTest(kubernetesGuide), "Secret-locks-in-namespace-locksidecar")
 }
 
 // postgresScript creates the guide's role and database, and starts the server.

@@ -185,7 +185,7 @@ func (o operator) rotatePassword() {
 	o.run("mv new-password password; " + o.cli("CLIENT KILL USER default"))
 	o.awaitTurns("worker", "exec")
 	o.wantNoPauseSince(start)
-	o.run("helm test locksidecar --namespace locksidecar --logs")
+	o.run("helm test locksidecar --namespace locksidecar")
 }
 
 func (o operator) moveLocks() {

@@ -14,9 +14,21 @@ import (
 // stand in for the images that the commands do not build.
 func TestReadmeCommands(t *testing.T) {
 	skipIfShort(t)
-	s := getCluster(t).newScenario(t, "readme")
-	s.loadExampleImages()
-	term := newTerminal(s, "..")
+	for _, major := range []string{"3", "4"} {
+		t.Run("Helm "+major, func(t *testing.T) {
+			s := getCluster(t).newScenario(t, "readme-helm"+major)
+			s.loadExampleImages()
+			term := newTerminal(s, "..")
+			if major == "3" {
+				term = term.withHelm3()
+			}
+			verify.Contains(t, "Helm's version", term.run("helm version --short"), "v"+major+".")
+			followReadme(t, term)
+		})
+	}
+}
+
+func followReadme(t *testing.T, term terminal) {
 	guide, err := os.ReadFile(kubernetesGuide)
 	verify.NoError(t, err)
 	deletePods := regexp.MustCompile("`(kubectl delete [^`]*pod/a[^`]*)`").FindStringSubmatch(string(guide))[1]
@@ -29,7 +41,7 @@ func TestReadmeCommands(t *testing.T) {
 	term.run("kubectl apply -f examples/kubernetes/curl.yaml") // which the README recommends next
 	term.run(blocks[2])
 
-	s = s.inNamespace("default")
+	s := term.inNamespace("default")
 	s.awaitLog("worker", "working on step", 1)
 	verify.Contains(t, "the keys in Redis", term.run("kubectl exec deploy/redis -- redis-cli --scan"), "lock:report")
 	term.run("kubectl delete --cascade=foreground deployment/worker")
@@ -65,4 +77,7 @@ func TestReadmeCommands(t *testing.T) {
 		}
 		return strings.Contains(out, "store_recovering"), out
 	})
+
+	term.run("helm upgrade locksidecar charts/locksidecar --namespace locksidecar --reset-then-reuse-values --set redis.existingSecret=missing")
+	verify.Contains(t, "the cause of a failed test", term.failHelmTest("../README.md"), "Secret-missing-in-namespace-locksidecar")
 }

@@ -38,13 +38,21 @@ func blocksOf(t *testing.T, page, heading, language string) (blocks []string) {
 // terminal runs scripts as a reader of the manual would, with the cluster's current context.
 type terminal struct {
 	*scenario
-	workDir, tools string
+	workDir, tools, path string
 }
 
 func newTerminal(s *scenario, workDir string) terminal {
 	s.Helper()
 	tools := s.buildTools(map[string]string{"helm": "helm.sh/helm/v4/cmd/helm", "kind": "sigs.k8s.io/kind", "kubectl": "./kubectl"})
-	return terminal{s, workDir, tools}
+	return terminal{s, workDir, tools, tools + string(os.PathListSeparator) + os.Getenv("PATH")}
+}
+
+// withHelm3 returns a terminal whose helm is Helm 3.
+func (term terminal) withHelm3() terminal {
+	term.Helper()
+	term.buildTools(map[string]string{"helm3/helm": "helm.sh/helm/v3/cmd/helm"})
+	term.path = filepath.Join(term.tools, "helm3") + string(os.PathListSeparator) + term.path
+	return term
 }
 
 // run runs a script, which must succeed, and returns its output. It also works in a clean-up.
@@ -65,11 +73,26 @@ func (term terminal) wantFailure(script, cause string) {
 	}
 }
 
+// failHelmTest runs helm test, which must fail. It returns the output of the page's command for the cause.
+func (term terminal) failHelmTest(page string) string {
+	term.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		term.Fatal(err)
+	}
+	command := regexp.MustCompile("`(kubectl logs [^`]*)` shows the cause").FindSubmatch(text)
+	if command == nil {
+		term.Fatalf("%s has no command that shows why helm test has failed", page)
+	}
+
+	term.wantFailure("helm test locksidecar --namespace locksidecar", "failed")
+	return term.run(string(command[1]))
+}
+
 func (term terminal) try(script string) (string, error) {
 	command := exec.Command("bash", "-euxo", "pipefail", "-c", script)
 	command.Dir = term.workDir
-	command.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(term.tools, "kubeconfig"), "KIND_CLUSTER_NAME="+term.name,
-		"PATH="+term.tools+string(os.PathListSeparator)+os.Getenv("PATH"))
+	command.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(term.tools, "kubeconfig"), "KIND_CLUSTER_NAME="+term.name, "PATH="+term.path)
 	out, err := command.CombinedOutput()
 	return string(out), err
 }

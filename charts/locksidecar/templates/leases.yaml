@@ -2,7 +2,7 @@
 {{- $labels := include "locksidecar.labels" . | fromJson }}
 {{- range $name, $s := include "locksidecar.stores" . | fromYaml }}
 {{- if and (eq $name "default") (eq $s.store.type "kubernetes") }}
-{{- /* helm test can show only the logs of the release's namespace, so its pods need an account there. */}}
+{{- /* The pods of helm test run in the release's namespace, so they need an account there. */}}
 {{- $account := print (include "locksidecar.fullname" $) "-test" }}
 {{- $_ := set $s.store.kubernetes "serviceAccounts" (append $s.store.kubernetes.serviceAccounts $account) }}
 ---
