@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,35 +15,37 @@ import (
 
 var httpOnLock = regexp.MustCompile(`(?s)(curl|wget).*/locks/|/locks/.*(curl|wget)`)
 
-// Readers paste these scripts, so each must be safe with two copies, after a crash and without its store.
+// Readers save these scripts, so each must be safe with two copies, after a crash and without its store.
 func TestCurlSnippets(t *testing.T) {
 	for _, page := range pages() {
-		for i, block := range readBlocks(t, page) {
-			code := block.code
-			if !httpOnLock.MatchString(code) || hasOwnTest(t, page, code) {
-				continue
+		for _, block := range readBlocks(t, page) {
+			if httpOnLock.MatchString(block.code) && !isWrapper(block.code) && !hasOwnTest(t, page, block.code) {
+				t.Errorf("%s has a script under %q that takes no command:\n%s", page, block.section, block.code)
 			}
+		}
+	}
 
-			tests := map[string]func(snippet){
-				"copies take turns":       snippet.takesTurns,
-				"fails without its store": snippet.failsWithoutStore,
-			}
-			if lifetime.MatchString(code) {
-				tests["late copy leaves the next one held"] = snippet.releasesOnlyOwnLock
-				tests["crash frees the lock"] = snippet.freesLockAfterCrash
-			} else {
-				tests["long work keeps the lock"] = snippet.keepsLockDuringLongWork
-				tests["loss is a failure"] = snippet.failsAfterLoss
-				tests["failed work is a failure"] = snippet.releasesAfterFailedWork
-				tests["crash with release-on-exit frees the lock"] = snippet.freesLockWithContainer
-			}
+	for source, w := range manualWrappers(t) {
+		code := w.asScript(t, []string{"sh"})
+		tests := map[string]func(snippet){
+			"copies take turns":       snippet.takesTurns,
+			"fails without its store": snippet.failsWithoutStore,
+		}
+		if lifetime.MatchString(code) {
+			tests["late copy leaves the next one held"] = snippet.releasesOnlyOwnLock
+			tests["crash frees the lock"] = snippet.freesLockAfterCrash
+		} else {
+			tests["long work keeps the lock"] = snippet.keepsLockDuringLongWork
+			tests["loss is a failure"] = snippet.failsAfterLoss
+			tests["failed work is a failure"] = snippet.releasesAfterFailedWork
+			tests["crash with release-on-exit frees the lock"] = snippet.freesLockWithContainer
+		}
 
-			for name, test := range tests {
-				t.Run(fmt.Sprintf("%s/%d/%s", filepath.Base(page), i+1, name), func(t *testing.T) {
-					t.Parallel()
-					test(newSnippet(t, code))
-				})
-			}
+		for name, test := range tests {
+			t.Run(source+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				test(newSnippet(t, code))
+			})
 		}
 	}
 }
@@ -64,7 +65,7 @@ func TestAdviceForHTTPProxy(t *testing.T) {
 	sidecar := sidecartest.Start(t)
 	environment := "PATH=" + os.Getenv("PATH") + " http_proxy=" + proxy.URL + " no_proxy=.svc"
 
-	for i, page := range []string{"docs/guides/http-clients.md", "docs/operate/troubleshooting.md"} {
+	for i, page := range []string{httpGuide, "docs/operate/troubleshooting.md"} {
 		advice := findAll(t, page, "`(\\S+)` to both `(\\w+)` and `(\\w+)`")[0]
 		variables := fmt.Sprintf("%[2]s=%[1]s %[3]s=%[1]s", advice[1], advice[2], advice[3])
 		busyBoxOption := findAll(t, page, "`(-Y \\w+)`")[0][1]

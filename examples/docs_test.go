@@ -83,6 +83,10 @@ func runBlock(term *terminal, r *reader) {
 		return
 	}
 
+	if isWrapper(code) {
+		return // it needs a command, which TestCurlSnippets supplies
+	}
+
 	program := startProgram(term, language, code)
 	if r.nextLanguage() == "text" {
 		wantShown(term.t, program.WantExit(0).Stdout.String(), r.next("text"))

@@ -19,13 +19,12 @@ var shells = [][]string{{"bash"}, {"dash"}, {"busybox", "sh"}}
 type scriptKind int
 
 const (
-	pastedScript scriptKind = iota // locks by itself, and becomes part of the reader's script
-	jobScript                      // ends with its work
+	jobScript    scriptKind = iota // ends with its work
 	leaderScript                   // runs under exec --signal-command-only
 	workerScript                   // repeats its work, and relies on release-on-exit
 )
 
-// printedScript is a shell script from the manual, the help or a manifest.
+// printedScript is a shell script from the manual or a manifest, into which the reader puts work.
 type printedScript struct {
 	kind        scriptKind
 	wrapper     []string // the command that starts the shell
@@ -46,20 +45,18 @@ func (s printedScript) withWork(t *testing.T, work string) printedScript {
 
 // start runs the script in a new directory, with the line "data" as its input.
 func (s printedScript) start(t *testing.T, sidecar *sidecartest.Process, shell []string) *sidecartest.Process {
-	args := slices.Concat(s.wrapper, shell, s.options, []string{pointAt(sidecar, s.code)})
+	args := slices.Concat(s.wrapper, shell, s.options, []string{s.code})
+	for i, arg := range args {
+		args[i] = pointAt(sidecar, arg)
+	}
 	cmd := sidecartest.Command(t, "env", []string{"URL=" + sidecar.URL}, args...)
 	cmd.Stdin = strings.NewReader("data\n")
 	return sidecartest.Launch(t, cmd)
 }
 
-// manualScripts returns the scripts of the manual and the help, by name.
+// manualScripts returns the scripts that the manual passes to exec, by name.
 func manualScripts(t *testing.T) map[string]printedScript {
 	scripts := make(map[string]printedScript)
-	addPasted := func(name, code string, placeholder *regexp.Regexp) {
-		for _, option := range []string{"-c", "-ec"} {
-			scripts[name+option] = printedScript{pastedScript, nil, []string{option}, code, placeholder}
-		}
-	}
 
 	// TestGuides runs these commands with their own flags. A run ID shows what counts as done.
 	quotedJob := regexp.MustCompile(`(?s)locksidecar exec .* -- sh (-\w+) '([^']*)'`)
@@ -70,18 +67,14 @@ func manualScripts(t *testing.T) map[string]printedScript {
 			name := fmt.Sprint(path.Base(page), "/", i+1)
 			if job := quotedJob.FindStringSubmatch(block.code); job != nil {
 				scripts[name] = printedScript{jobScript, withRunID, job[1:2], job[2], wholeScript}
-			} else if httpOnLock.MatchString(block.code) && !hasOwnTest(t, page, block.code) {
-				addPasted(name, block.code, snippetWork)
 			}
 		}
 	}
-	verify.AtLeast(t, "scripts in the manual", len(scripts), 18)
-
-	help := start(t, new(sidecartest.Process), sidecartest.Binary(t), "help", "lock").WantExit(0).Stdout.String()
-	example := regexp.MustCompile(`(?s)Examples:(.*?)Flags:`).FindStringSubmatch(help)[1]
-	addPasted("help lock", example, regexp.MustCompile(`\./short-step\.sh`))
+	verify.AtLeast(t, "scripts in the manual", len(scripts), 6)
 	return scripts
 }
+
+var composeFiles = []string{"compose/compose.yaml", "compose/compose.postgres.yaml"}
 
 var wholeScript = regexp.MustCompile(`(?s).+`)
 
@@ -97,7 +90,7 @@ func manifestScripts(t *testing.T) map[string]printedScript {
 	}
 
 	add(jobScript, wholeScript, "kubernetes/job.yaml", "kubernetes/cronjob.yaml", "kubernetes/migration.yaml", "kubernetes/schedule.yaml")
-	add(jobScript, regexp.MustCompile(`sleep 5`), "compose/compose.yaml", "compose/compose.postgres.yaml")
+	add(jobScript, wholeScript, composeFiles...)
 	add(workerScript, regexp.MustCompile(`sleep 1[^;\n]*# replace with your work`), "kubernetes/curl.yaml", "kubernetes/curl-without-chart.yaml")
 	add(leaderScript, regexp.MustCompile(`exec sleep infinity`), "kubernetes/deployment.yaml", "kubernetes/kustomize/deployment.yaml",
 		"kubernetes/statefulset.yaml", "kubernetes/without-chart.yaml", "kubernetes/leader-service.yaml")

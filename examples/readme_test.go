@@ -26,7 +26,7 @@ func findBlock(t *testing.T, page, text string) string {
 }
 
 // pagesWithBareCalls begin with a POST, a GET and a DELETE that have no parameters.
-var pagesWithBareCalls = []string{"README.md", "docs/guides/http-clients.md"}
+var pagesWithBareCalls = []string{"README.md", httpGuide}
 
 func TestBareCalls(t *testing.T) {
 	for _, page := range pagesWithBareCalls {

@@ -12,16 +12,15 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// realWork is what a reader puts in and around a script. No line may print "unreachable".
+// realWork is what a reader puts in and before a script. No line may print "unreachable".
 type realWork struct {
-	onlyPasted          bool
-	before, work, after string
-	exitCode            int
-	output              string
+	before, work string
+	exitCode     int
+	output       string
 }
 
 // Failed work fails the script, is not recorded as done, and frees the lock. The work keeps its
-// input, and the lines after a success run.
+// input. TestWrappersWithRealWork has the scripts that take a command.
 func TestPrintedScriptsWithRealWork(t *testing.T) {
 	scripts := manualScripts(t)
 	maps.Copy(scripts, manifestScripts(t))
@@ -36,20 +35,10 @@ func TestPrintedScriptsWithRealWork(t *testing.T) {
 		"own trap":          {work: "trap 'echo cleaned' EXIT; " + fail, exitCode: 3, output: "cleaned"},
 		"input":             {work: "sed s/data/received/", output: "received"},
 		"input from a file": {before: "echo data >file", work: "sed s/data/received/ <file", output: "received"},
-		"exit 0":            {onlyPasted: true, work: "exit 0", after: "echo later", output: "later"},
-		"variables":         {onlyPasted: true, before: "key=a owner=b result=c; set -- d", work: `echo "$key$owner$result$1"`, output: "abcd"},
-		"shell options":     {onlyPasted: true, before: "options=$-", work: "true", after: `[ "$-" = "$options" ] && echo same`, output: "same"},
-		"failure in a loop": {onlyPasted: true, before: "for turn in 1 2; do", work: fail, after: unreachable + "; done", exitCode: 3},
-
-		// For a message, the later turns are duplicates.
-		"loop": {onlyPasted: true, before: "seq 3 | while read -r turn; do", work: "true", after: `echo "after $turn"; done`, output: "after 3"},
 	}
 
 	for name, script := range scripts {
 		for work, tt := range tests {
-			if tt.onlyPasted && script.kind != pastedScript {
-				continue
-			}
 			for _, shell := range shells {
 				t.Run(name+"/"+work+"/"+shell[0], func(t *testing.T) {
 					t.Parallel()
@@ -63,7 +52,7 @@ func TestPrintedScriptsWithRealWork(t *testing.T) {
 func (w realWork) run(t *testing.T, script printedScript, shell []string) {
 	sidecar := sidecartest.Start(t)
 	edited := script.withWork(t, w.work)
-	edited.code = w.before + "\n" + edited.code + "\n" + w.after
+	edited.code = w.before + "\n" + edited.code
 	process := edited.start(t, sidecar, shell)
 
 	if w.exitCode == 0 && script.kind == workerScript {
