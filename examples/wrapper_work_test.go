@@ -80,6 +80,14 @@ func TestWrappersWithRealWork(t *testing.T) {
 	}
 }
 
+// The reader may redirect the wrapper's output, and cron mails it.
+func TestWrappersAddNoOutput(t *testing.T) {
+	forEachWrapper(t, allWrappers(t), "success", func(t *testing.T, w wrapper, shell []string) {
+		script := w.start(t, sidecartest.Start(t), shell, "true").WantExit(0)
+		verify.Equal(t, "output", script.Stdout.String()+script.Stderr.String(), "")
+	})
+}
+
 // signalTargets send a signal as kill does, and as a terminal does.
 var signalTargets = map[string]func(*sidecartest.Process, syscall.Signal){
 	"script": (*sidecartest.Process).Signal,
