@@ -42,7 +42,7 @@ const noLongTTL = "a renewed lock outlasts its TTL, so long work needs no long T
 func (s Settings) MaxTTLAdvice() string {
 	if s.MaxTTL == s.RedisRestartGuard {
 		return noLongTTL + "; the maximum is set by LOCKSIDECAR_REDIS_RESTART_GUARD, which stops new locks " +
-			"for that long after a Redis restart; to survive longer outages, raise it together with the TTL"
+			"for that long after a Redis restart; to survive longer outages, raise that setting and the TTL"
 	}
 	return noLongTTL + "; the maximum is set by LOCKSIDECAR_MAX_TTL"
 }

@@ -97,7 +97,7 @@ func (l *loader) redisModeRules() []rule {
 }
 
 func (l *loader) redisTimingRules() []rule {
-	const advice = noLongTTL + "; to survive longer outages, raise both"
+	const advice = noLongTTL + "; to survive longer outages, raise both settings"
 
 	env := l.env
 	return []rule{{
