@@ -89,7 +89,7 @@ func (r release) addGoClientFromClone(u user) {
 	u.takeLock("go", "run", ".")
 }
 
-// upgradeGoClient follows docs/operate/early-versions.md with a program for version 0.4.0,
+// upgradeGoClient follows docs/operate/upgrading.md with a program for version 0.4.0,
 // whose client was a package of the root module.
 func (r release) upgradeGoClient(u user) {
 	u.dir = u.TempDir()
