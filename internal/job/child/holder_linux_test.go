@@ -27,6 +27,9 @@ const waitNotice = "waiting"
 
 func TestMain(m *testing.M) {
 	RunSupervisor()
+	if os.Args[len(os.Args)-1] == signalPrinterArgument {
+		printSignals()
+	}
 	if task := os.Getenv(taskVariable); task != "" {
 		os.Exit(holderMain(task))
 	}
