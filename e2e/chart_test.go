@@ -66,7 +66,7 @@ func (h helm) kubectl(args ...string) string {
 // testLogs returns the logs of a release's failed test, with the flags that the manual gives.
 func (h helm) testLogs(release string) string {
 	h.Helper()
-	return h.kubectl("logs", "-l", "app.kubernetes.io/instance="+release, "--all-containers", "--prefix")
+	return h.kubectl("logs", "-l", "app.kubernetes.io/instance="+release, "--all-containers", "--prefix", "--ignore-errors")
 }
 
 func (h helm) kubectlProgram() string { return filepath.Join(filepath.Dir(h.program), "kubectl") }

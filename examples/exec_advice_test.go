@@ -121,3 +121,38 @@ func TestAdviceForCleanup(t *testing.T) {
 		})
 	}
 }
+
+// timeout, or the end of the lock, can send the job a second signal.
+func TestAdvisedCleanupSurvivesASecondSignal(t *testing.T) {
+	traps := findAll(t, execPage, "clean up with `(.*?)`")[0][1]
+	job := manifestScripts(t)["kubernetes/cronjob.yaml"]
+
+	// The cleanup sends that signal to its own group, so that it cannot come too early or too late.
+	const script = `cleanup() { sh -c 'kill -TERM 0; kill -INT 0; echo step finished'; echo cleaned; }
+		%s
+		sh -c 'echo step begins; exec sleep 600'`
+
+	for _, shell := range shells {
+		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
+			t.Run(fmt.Sprint(shell[0], "/", signal), func(t *testing.T) {
+				t.Parallel()
+				stopped := job.withWork(t, fmt.Sprintf(script, traps)).start(t, sidecartest.Start(t), shell)
+				stopped.Await("step begins")
+				stopped.Signal(signal)
+				stopped.WantExit(1, "step finished\ncleaned")
+			})
+		}
+	}
+}
+
+// The reader replaces the entrypoint as the comment says, and keeps the command.
+func TestAdviceForExecInCompose(t *testing.T) {
+	for _, file := range composeFiles {
+		entrypoint := strings.Split(findAll(t, "examples/"+file, `entrypoint with \[(.*?)\]`)[0][1], ", ")
+		worker := printedScript{wrapper: entrypoint, options: []string{"-ec"}, code: "curl -fsS localhost:5625/locks/report; exit 3"}
+
+		sidecar := sidecartest.Start(t)
+		worker.start(t, sidecar, []string{"sh"}).WantExit(3, `"state":"held"`)
+		awaitNoLocks(t, sidecar)
+	}
+}
