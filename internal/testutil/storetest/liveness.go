@@ -24,6 +24,7 @@ var livenessCases = []testCase{
 		}
 		liveWriter, excluded := behindWriter("live", 0)
 		_, admitted := behindWriter("dead", 1)
+		t.abandon(1)
 
 		pollLive := func() {
 			t.wantRefused(liveWriter)

@@ -126,6 +126,7 @@ var queueCases = []testCase{
 
 		t.release(holder, 0, nil)
 		t.wantRefused(next)
+		t.abandon(1)
 		if remaining := t.inspect(key).ExpiresIn; remaining > offerTimeout && !t.Durable {
 			t.Errorf("offer expires in %v, want at most %v", remaining, offerTimeout)
 		}
@@ -154,6 +155,7 @@ var queueCases = []testCase{
 		c := t.claim(2, store.ClaimSpec{TTL: shortTTL, Waits: true})
 		t.wantRefused(c)
 		t.newWaiter(1)
+		t.abandon(1)
 
 		for range processTimeout / time.Second {
 			time.Sleep(time.Second)

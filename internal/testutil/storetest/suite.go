@@ -23,6 +23,9 @@ type Fixture struct {
 	Put  func(key store.Key, value string, ttl time.Duration)
 	Wipe func()
 
+	// Kill ends a process's background requests. It is nil if only polling keeps a waiter alive.
+	Kill func(process int)
+
 	// Durable means that the store never loses confirmed writes, so it need not restore
 	// lost locks or queue positions.
 	Durable bool
@@ -84,7 +87,8 @@ const (
 	longTTL  = time.Minute            // never expires during a test
 	shortTTL = 300 * time.Millisecond // tests wait for it to expire
 
-	// maxStall is how long a busy machine may pause a test.
+	// maxStall is how long a busy machine may pause a test. A waiter tolerates less, because every
+	// store skips a process whose polls or keep-alives stop for a few seconds.
 	maxStall = 10 * time.Second
 
 	// patience limits polling. It is well below longTTL, so that an expiry cannot make a
@@ -165,6 +169,13 @@ func (t *test) newWaiter(process int) store.Claim {
 	c := t.claim(process, store.ClaimSpec{Waits: true})
 	t.wantRefused(c)
 	return c
+}
+
+// abandon lets a process's waiters die. The case must also stop polling them.
+func (t *test) abandon(process int) {
+	if t.Kill != nil {
+		t.Kill(process)
+	}
 }
 
 // wantHeld checks that a claim holds its lock.
