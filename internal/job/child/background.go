@@ -25,11 +25,6 @@ func (s *supervisor) superviseBackground(now clock.Instant) {
 	case s.deadline.stopping:
 		return
 
-	case s.groupTerm == termForwarded:
-		s.logf("the command left processes behind: waiting up to %s (--kill-after) before killing them and releasing the lock", s.KillAfter.Round(time.Millisecond))
-		s.stopBackground(now)
-		return
-
 	case s.endSignal != 0 || s.status.Signaled():
 		s.logf("the command left processes behind: stopping them before releasing the lock")
 		s.stopBackground(now)

@@ -80,7 +80,7 @@ func holderMain(text string) int {
 	updates := make(chan LeaseUpdate)
 	go func() {
 		defer close(updates)
-		updates <- LeaseUpdate{clock.BootTime().Add(x.ValidFor), "overdue"}
+		updates <- LeaseUpdate{ValidUntil: clock.BootTime().Add(x.ValidFor), Reason: "overdue"}
 		for update := range decodeStream[LeaseUpdate](os.NewFile(3, "updates")) {
 			updates <- update
 		}

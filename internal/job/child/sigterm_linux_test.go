@@ -98,7 +98,6 @@ func TestCommandsExitDoesNotRepeatForwardedSIGTERM(t *testing.T) {
 	j.forward(syscall.SIGTERM)
 	j.exitShell()
 	j.wantSIGTERMs(0)
-	j.awaitMessage("--kill-after")
 	j.finish(terminated, 0)
 }
 
@@ -119,7 +118,7 @@ func TestCleanupEndsWithSIGKILL(t *testing.T) {
 
 func TestEndOfLockRepeatsForwardedSIGTERM(t *testing.T) {
 	t.Parallel()
-	for _, update := range []LeaseUpdate{{Reason: "taken"}, {clock.BootTime().Add(longWaits.KillAfter), "not renewed"}} {
+	for _, update := range []LeaseUpdate{{Reason: "taken"}, {ValidUntil: clock.BootTime().Add(longWaits.KillAfter), Reason: "not renewed"}} {
 		j := startShellJob(t, ignoreSignals, longWaits)
 		j.forward(syscall.SIGTERM)
 		j.send(update)
@@ -140,6 +139,21 @@ func TestLossDuringCleanupRepeatsForwardedSIGTERM(t *testing.T) {
 	j.updates.Close() // the stream ends after a loss
 	verify.Equal(t, "the signal after the loss", j.out.next(), "SIGTERM")
 	j.finish(terminated, 1)
+}
+
+// The sidecar of an init container stops together with it, and leaves the lock in the store.
+func TestCleanupContinuesWhileLostLockIsReserved(t *testing.T) {
+	t.Parallel()
+	j := startShellJob(t, ignoreSignals, longWaits)
+	j.forward(syscall.SIGTERM)
+	j.exitShell()
+	j.wantSIGTERMs(0)
+
+	j.send(LeaseUpdate{Reason: "shutdown", Reserved: true})
+	j.send(LeaseUpdate{ValidUntil: clock.BootTime().Add(time.Second), Reason: "shutdown"})
+	j.updates.Close()
+	j.want(terminated)
+	verify.Equal(t, "the signal before SIGKILL", j.out.next(), "")
 }
 
 func TestProcessWithoutForwardedSIGTERMGetsOne(t *testing.T) {
