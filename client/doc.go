@@ -5,8 +5,9 @@
 //	}, client.Wait(time.Minute))
 //
 // [Client.Do] runs a function under a lock, a semaphore ([Limit]) or a read lock ([Shared]).
-// [Client.Once] runs it once for an ID, and [Client.Lead] whenever this process is the
-// leader. [Client.Schedule] runs it at each tick of a cron expression, in one of the replicas.
+// [Client.Once] runs it once for an ID, and remembers a success for 24 hours unless you pass
+// [Keep]. [Client.Lead] runs it whenever this process is the leader. [Client.Schedule] runs it
+// at each tick of a cron expression, in one of the replicas.
 // [Client.Holders] and [Client.Watch] show who holds a lock.
 //
 // # What a lock guarantees

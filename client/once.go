@@ -25,10 +25,10 @@ const (
 // another client runs it, Once waits for the outcome. If that run fails or its process dies,
 // the next caller runs the work. Runs with different IDs do not exclude each other.
 //
-// If work returns nil, Once records the success for the period of [Keep]. ran reports
-// whether work was called. Errors are those of [Client.Do], and [ErrUnavailable] with ran set
-// if the success could not be recorded within a minute. After any error, and after a crash
-// just before the record, the work can run again.
+// If work returns nil, Once records the success for 24 hours, or for the period of [Keep].
+// ran reports whether work was called. Errors are those of [Client.Do], and [ErrUnavailable]
+// with ran set if the success could not be recorded within a minute. After any error, and after
+// a crash just before the record, the work can run again.
 //
 // Work that can have noticed a loss is never recorded. Work that stops early for another
 // reason, such as the end of ctx, must return an error. Commit any transaction before work

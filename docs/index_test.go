@@ -25,7 +25,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// The index promises that these pages and one guide are enough to use locks safely.
+// The index promises that these pages and one guide are enough to use locks safely, once the store is set up.
 func TestPathOfANewReaderIsShort(t *testing.T) {
 	const limit = 3100
 	start := readFile(t, "README.md") + readFile(t, "docs/concepts.md")

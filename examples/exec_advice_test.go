@@ -145,6 +145,27 @@ func TestAdvisedCleanupSurvivesASecondSignal(t *testing.T) {
 	}
 }
 
+// The cleanup's commands inherit the ignored SIGTERM, so a plain kill or timeout would not stop them.
+func TestAdvisedCleanupCanStopItsOwnCommands(t *testing.T) {
+	traps := findAll(t, execPage, "clean up with `(.*?)`")[0][1]
+	option := findAll(t, execPage, "pass `(.*?)` to `kill` or `timeout`")[0][1]
+	job := manifestScripts(t)["kubernetes/cronjob.yaml"]
+
+	const script = `cleanup() { sleep 600 & kill %[1]s $!; wait; timeout %[1]s 0.1 sleep 600 || echo cleaned; }
+		%[2]s
+		sh -c 'echo step begins; exec sleep 600'`
+
+	for _, shell := range shells {
+		t.Run(shell[0], func(t *testing.T) {
+			t.Parallel()
+			stopped := job.withWork(t, fmt.Sprintf(script, option, traps)).start(t, sidecartest.Start(t), shell)
+			stopped.Await("step begins")
+			stopped.Signal(syscall.SIGTERM)
+			stopped.WantExit(1, "cleaned")
+		})
+	}
+}
+
 // The reader replaces the entrypoint as the comment says, and keeps the command.
 func TestAdviceForExecInCompose(t *testing.T) {
 	for _, file := range composeFiles {

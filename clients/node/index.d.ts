@@ -110,6 +110,7 @@ export class Client {
 
   /**
    * Runs `work` unless it has already succeeded for this ID, and reports whether it ran.
+   * A success is remembered for 24 hours, unless you set `keepMs`.
    * Work that can have noticed a loss is never recorded. Work that stops early for another
    * reason, such as `options.signal`, must throw. Commit any transaction inside `work`.
    */

@@ -13,6 +13,7 @@ import (
 
 const scheduleHelp = `Run CMD once for each tick of a cron expression, however many replicas run this
 command. It replaces cron in a container. docs/guides/container.md is the guide.
+Give each job its own KEY, or a second job with the same tick is skipped.
 
 EXPRESSION has five fields, or is a name such as @daily or '@every 5m'. It is in
 UTC unless it starts with CRON_TZ=ZONE, even if TZ is set. docs/expressions.md
@@ -31,9 +32,12 @@ after a delay, up to that many times in all. Without the flag, each replica
 tries once. If the job has succeeded before, a replica also tries again after
 each restart.
 
-Each run holds the lock, and CMD is stopped if the lock is lost. After downtime
-or a slow run, only the latest tick runs. A job that has never succeeded waits
-for its next tick.
+Each run holds the lock, and CMD is stopped if the lock is lost. Keep the program
+in the foreground: if CMD leaves a daemon and exits 0, the run has succeeded, and
+the daemon continues without the lock.
+
+After downtime or a slow run, only the latest tick runs. A job that has never
+succeeded waits for its next tick.
 
 Between runs, SIGTERM ends the schedule with exit code 0. During a run, SIGTERM,
 SIGINT, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded to CMD, and the

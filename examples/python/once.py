@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Sends the invoice for an order once, however many hosts are asked to.
 
+A success is remembered for 24 hours. The option keep of once changes that time.
+
 Usage: once.py ORDER
 """
 

@@ -4,6 +4,9 @@
 # --cron must match the crontab and its time zone. --max-hold stops a job that
 # hangs, and also a healthy job that takes longer.
 #
+# Give each job its own key in place of nightly-report, or a second job is skipped,
+# and exits 0. Keep the program in the foreground: a daemon continues without the lock.
+#
 #   0 3 * * * cron-job.sh ./report.sh --of yesterday
 set -eu
 exec locksidecar exec --cron 'CRON_TZ=UTC 0 3 * * *' --max-hold 1h nightly-report -- "$@"

@@ -1,7 +1,8 @@
 #!/bin/sh
 # A container entrypoint that releases all of $OWNER's locks, then starts the
 # application. Otherwise the sidecar would keep renewing the locks of a previous
-# run that crashed.
+# run that crashed. No other worker on this sidecar may use that owner, or its
+# locks are released while it works.
 #
 #   OWNER=importer entrypoint.sh ./application
 set -eu

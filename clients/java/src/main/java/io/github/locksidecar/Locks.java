@@ -29,7 +29,7 @@ public interface Locks {
    */
   Lock acquire(String key, LockOptions options) throws InterruptedException;
 
-  /** Runs the work once for the ID, with the default options. */
+  /** Runs the work once for the ID, with the default options. It remembers a success for 24 h. */
   default <E extends Exception> boolean once(String key, String id, Work<E> work)
       throws E, InterruptedException {
     return once(key, id, LockOptions.defaults(), work);
@@ -37,7 +37,7 @@ public interface Locks {
 
   /**
    * Runs the work on this thread unless it has already succeeded for the ID, and reports whether
-   * it ran.
+   * it ran. A success is remembered for 24 hours, unless you set {@link LockOptions#withKeep}.
    *
    * <p>The success is recorded when the work returns. The work must therefore wait for any future
    * and commit any transaction. Work that can have noticed a loss is never recorded. Work that
@@ -59,8 +59,9 @@ public interface Locks {
    * lock and throws. Otherwise it returns or throws when the work does. {@link Lock#lost} completes
    * before each release, so timers and threads that watch it stop too.
    *
-   * <p>After a loss, no term begins during {@link System#exit}. If the JVM is still running one TTL
-   * after a term would have begun, this method throws InterruptedException.
+   * <p>After a loss, no term begins during {@link System#exit}, unless a virtual thread has called
+   * it. If the JVM is still running one TTL after a term would have begun, this method throws
+   * InterruptedException.
    */
   <E extends Exception> void lead(String key, LockOptions options, Work<E> work)
       throws E, InterruptedException;

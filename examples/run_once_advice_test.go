@@ -1,0 +1,85 @@
+package examples
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
+)
+
+func startOnRedis(t *testing.T, r *redistest.Server) *sidecartest.Process {
+	t.Helper()
+	return sidecartest.Serve(t, sidecartest.Binary(t), "REDIS_ADDRS="+r.Addr())
+}
+
+// editedOnce returns the script once of the HTTP guide, with one replacement.
+func editedOnce(t *testing.T, printed, edited string) wrapper {
+	t.Helper()
+	w := manualWrappers(t)["http-clients.md/Process a message once"]
+	verify.Contains(t, "the script", w.files["once"], printed)
+	w.files["once"] = strings.Replace(w.files["once"], printed, edited, 1)
+	return w
+}
+
+func TestAdviceToRememberAMessageForLonger(t *testing.T) {
+	option := findAll(t, httpGuide, "remembered for 24 hours.*For a week, add `(.*?)` to the DELETE")[0][1]
+
+	for added, want := range map[string]time.Duration{"": 24 * time.Hour, option: 7 * 24 * time.Hour} {
+		r := redistest.Start(t)
+		sidecar := startOnRedis(t, r)
+		once := editedOnce(t, "-X DELETE", "-X DELETE "+added)
+
+		once.start(t, sidecar, []string{"sh"}, "exit 3").WantExit(3)
+		once.start(t, sidecar, []string{"sh"}, "echo repeated").WantExit(0, "repeated")
+		verify.Equal(t, "lifetime of the done record", r.PTTL("lock:send-invoice@order-42").Round(time.Hour), want)
+	}
+}
+
+// The first job has succeeded. A second job then uses the same key, and later its own.
+func TestAdviceToGiveEachJobItsOwnKey(t *testing.T) {
+	const cronJob = "examples/shell/cron-job.sh"
+
+	for file, startJob := range map[string]func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process{
+		httpGuide: func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process {
+			return editedOnce(t, "/locks/"+printedKey, "/locks/"+key).start(t, sidecar, []string{"sh"}, "echo runs")
+		},
+		cronJob: func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process {
+			// With a yearly tick, all starts belong to one run.
+			script := strings.NewReplacer(printedKey+" --", key+" --", "0 3 * * *", "0 3 1 1 *").Replace(readFile(t, cronJob))
+			return start(t, sidecar, writeScript(t, "cron-job.sh", script), "echo", "runs")
+		},
+	} {
+		printedKey := findAll(t, file, "its own key\\** in place of `?([\\w-]+)")[0][1]
+		sidecar := sidecartest.Start(t)
+		output := func(key string) string { return startJob(sidecar, printedKey, key).WantExit(0).Stdout.String() }
+
+		verify.Equal(t, file+": output of the first job", output(printedKey), "runs\n")
+		verify.Equal(t, file+": output with the same key", output(printedKey), "")
+		verify.Equal(t, file+": output with its own key", output("second"), "runs\n")
+	}
+}
+
+func TestAdviceForALastSuccessWithoutExpiry(t *testing.T) {
+	keys := findAll(t, "docs/problems.md", "for the job `report`.*delete both `(.*?)` and `(.*?)`")[0][1:]
+	r := redistest.Start(t)
+	sidecar := startOnRedis(t, r)
+	runJob := func(id string) {
+		start(t, sidecar, sidecartest.Binary(t), "exec", "--id", id, "report", "--", "true").WantExit(0)
+	}
+
+	runJob("1")
+	runJob("2")
+	for _, key := range keys {
+		r.Do("PERSIST", key)
+	}
+	for _, key := range keys {
+		verify.Contains(t, "the response before the deletion of "+key, sidecar.Must(422, "GET", "/last-success/report", ""), "key_conflict")
+		r.Do("DEL", key)
+	}
+
+	runJob("3")
+	verify.Contains(t, "the last success", sidecar.Must(200, "GET", "/last-success/report", ""), `"id":"3"`)
+}
