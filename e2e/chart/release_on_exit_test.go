@@ -148,7 +148,7 @@ func TestReleaseOnExitIsDeniedWithAnOlderImage(t *testing.T) {
 	digest := "sha256:" + strings.Repeat("0", 64)
 	for tag, older := range map[string]bool{
 		"0.8.0": true, "v0.8.0-dirty": true, "0.1": true,
-		"0.9.0": false, "0.10.0": false, "1.0.8": false, "dev": false, "0123456789012345": false,
+		"0.9.0": false, "0.9.10": false, "v0.9.10-dirty": false, "0.10.0": false, "1.0.8": false, "dev": false, "0123456789012345": false,
 	} {
 		t.Run(tag, func(t *testing.T) {
 			image := map[string]any{"tag": tag, "digest": digest}
