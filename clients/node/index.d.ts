@@ -109,7 +109,7 @@ export class Client {
   acquire(key: string, options?: LockOptions): Promise<DisposableLock>;
 
   /**
-   * Runs `work` unless it has already succeeded for this ID, and reports whether it ran.
+   * Runs `work` unless it has already succeeded for this key and ID, and reports whether it ran.
    * A success is remembered for 24 hours, unless you set `keepMs`.
    * Work that can have noticed a loss is never recorded. Work that stops early for another
    * reason, such as `options.signal`, must throw. Commit any transaction inside `work`.

@@ -36,8 +36,8 @@ public interface Locks {
   }
 
   /**
-   * Runs the work on this thread unless it has already succeeded for the ID, and reports whether
-   * it ran. A success is remembered for 24 hours, unless you set {@link LockOptions#withKeep}.
+   * Runs the work on this thread unless it has already succeeded for the key and ID, and reports
+   * whether it ran. A success is remembered for 24 hours, or for {@link LockOptions#withKeep}.
    *
    * <p>The success is recorded when the work returns. The work must therefore wait for any future
    * and commit any transaction. Work that can have noticed a loss is never recorded. Work that
