@@ -67,3 +67,37 @@ func TestReadingCommandsSetNoGuard(t *testing.T) {
 		})
 	}
 }
+
+// The sidecar cannot tell the first use of a healthy server from a flush.
+func TestTextsOfTheRestartGuardNameBothCauses(t *testing.T) {
+	t.Parallel()
+	for mode, count := range map[string]int{"single": 1, "redlock": 3} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Config{}.StartMany(t, count)
+			c := commander{t: t, env: redlockSettings(servers, "REDIS_MODE="+mode, "REDIS_RESTART_GUARD=1h")}
+			p := startPod(t, c.env...)
+			p.awaitRefusal("k", "store_recovering")
+
+			for place, text := range map[string]string{
+				"the 503":                p.await(503, "store_recovering", "POST /locks/k").Body,
+				"/readyz":                p.await(503, "", "GET /readyz").Body,
+				"the health check's log": p.Await("the store grants no locks"),
+				"status":                 c.want(exitNotAcquired, "status --direct k").Stdout.String(),
+				"exec":                   c.want(exitUnavailable, "exec --direct -n k -- true").Stderr.String(),
+			} {
+				for _, want := range []string{"first use", "loss of data", "by itself"} {
+					verify.Contains(t, place, text, want)
+				}
+			}
+
+			// This message is repeated for each request, so it leaves the causes to the health check.
+			verify.Contains(t, "the request's log", p.Await("store_recovering"), "the restart guard ends by itself")
+			for line := range strings.Lines(p.await(503, "", "GET /readyz").Body) {
+				if strings.Contains(line, "recovering") {
+					verify.Contains(t, "a line of /readyz", line, "by itself")
+				}
+			}
+		})
+	}
+}

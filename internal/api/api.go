@@ -195,9 +195,9 @@ func NewLockInfo(key store.Key, stored store.LockInfo) *LockInfo {
 
 // DescribeRestartGuard explains an error for which [store.IsRecovering] is true.
 func DescribeRestartGuard(err error) string {
-	text := "the restart guard (LOCKSIDECAR_REDIS_RESTART_GUARD) allows no new locks after Redis may have lost data"
+	text := "the restart guard (LOCKSIDECAR_REDIS_RESTART_GUARD) pauses new locks " + store.RestartGuardCauses + "; the pause ends by itself"
 	if guard, ok := errors.AsType[store.RestartGuardError](err); ok {
-		text += "; it ends in " + duration.Format(guard.Left)
+		text += " in " + duration.Format(guard.Left)
 	}
 	return text
 }

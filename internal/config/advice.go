@@ -23,7 +23,7 @@ func (s Settings) Advise(description string, reason store.Reason) string {
 	case store.ReasonAuthFailed:
 		text = "check " + st.advice(s).credentials
 	case store.ReasonRecovering:
-		text = "LOCKSIDECAR_REDIS_RESTART_GUARD delays new locks after Redis has started or lost data"
+		text = "LOCKSIDECAR_REDIS_RESTART_GUARD pauses new locks " + store.RestartGuardCauses + "; the pause ends by itself"
 	default:
 		return description
 	}

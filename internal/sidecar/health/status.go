@@ -29,7 +29,11 @@ func (m *Monitor) Status(ctx context.Context) (problem string, warnings []string
 			}
 		}
 		if node.Name != "" && node.Err != nil {
-			warnings = append(warnings, node.Label("cannot grant locks: "+publicReason(node.Err)))
+			warning := "cannot grant locks: " + publicReason(node.Err)
+			if store.IsRecovering(node.Err) {
+				warning = m.advise(warning, node.Err)
+			}
+			warnings = append(warnings, node.Label(warning))
 		}
 	}
 	return problem, warnings
