@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	v3loader "helm.sh/helm/v3/pkg/chart/loader"
+	v3util "helm.sh/helm/v3/pkg/chartutil"
+	v3engine "helm.sh/helm/v3/pkg/engine"
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
 	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
@@ -90,6 +93,21 @@ func helm(dir string, v values, kubeVersion string, existing ...runtime.Object) 
 		return nil, err
 	}
 	return engine.RenderWithClientProvider(chart, top, policies(existing))
+}
+
+// helm3 renders a chart with Helm 3.
+func helm3(dir string, v values) (files map[string]string, err error) {
+	chart, err := v3loader.Load(dir)
+	if err != nil {
+		return nil, err
+	}
+
+	top, err := v3util.ToRenderValues(chart, v, v3util.ReleaseOptions{Name: "locksidecar", Namespace: "lock-system"},
+		&v3util.Capabilities{KubeVersion: v3util.KubeVersion{Version: kube}, APIVersions: discoveredAPIs})
+	if err != nil {
+		return nil, err
+	}
+	return v3engine.Render(chart, top)
 }
 
 // discoveredAPIs is part of what Helm learns from a cluster.

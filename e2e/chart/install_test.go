@@ -7,9 +7,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	v3loader "helm.sh/helm/v3/pkg/chart/loader"
-	v3util "helm.sh/helm/v3/pkg/chartutil"
-	v3engine "helm.sh/helm/v3/pkg/engine"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 )
@@ -29,23 +26,12 @@ func TestInstallsOnlyAdmissionPolicies(t *testing.T) {
 
 func TestHelm3MatchesHelm4(t *testing.T) {
 	for name, v := range ciValues(t) {
-		chart, err := v3loader.Load(chartDir)
+		got, err := helm3(chartDir, v)
 		if err != nil {
 			t.Fatal(err)
 		}
-
-		top, err := v3util.ToRenderValues(chart, v, v3util.ReleaseOptions{Name: "locksidecar", Namespace: "lock-system"},
-			&v3util.Capabilities{KubeVersion: v3util.KubeVersion{Version: kube}, APIVersions: discoveredAPIs})
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		helm3, err := v3engine.Render(chart, top)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if helm4, err := helm(chartDir, v, kube); err != nil || !cmp.Equal(helm4, helm3) {
-			t.Errorf("%s: %v; (-Helm 4 +Helm 3):\n%s", name, err, cmp.Diff(helm4, helm3))
+		if want, err := helm(chartDir, v, kube); err != nil || !cmp.Equal(want, got) {
+			t.Errorf("%s: %v; (-Helm 4 +Helm 3):\n%s", name, err, cmp.Diff(want, got))
 		}
 	}
 }
