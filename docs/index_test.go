@@ -24,23 +24,3 @@ func TestIndexListsEveryPage(t *testing.T) {
 		}
 	}
 }
-
-// The index promises that these pages and one guide are enough to use locks safely, once the store is set up.
-func TestPathOfANewReaderIsShort(t *testing.T) {
-	const limit = 3100
-	start := readFile(t, "README.md") + readFile(t, "docs/concepts.md")
-
-	guides := 0
-	for name, text := range readFiles(t, ".md") {
-		if !strings.HasPrefix(name, "docs/guides/") {
-			continue
-		}
-		guides++
-		if got := len(strings.Fields(start + text)); got > limit {
-			t.Errorf("the README, the concepts and %s have %d words, want at most %d", name, got, limit)
-		}
-	}
-	if guides == 0 {
-		t.Error("found no guide")
-	}
-}

@@ -63,7 +63,7 @@ func TestPostgresAsDocumented(t *testing.T) {
 	verify.Contains(t, "the second pod's response", out, `"code":"held"`)
 
 	term.run("kubectl delete --namespace locksidecar secret/locks")
-	verify.Contains(t, "helm test without the Secret", term.failHelmTest(kubernetesGuide), "Secret-locks-in-namespace-locksidecar")
+	verify.Contains(t, "helm test without the Secret", term.failHelmTest(chartPage), "Secret-locks-in-namespace-locksidecar")
 }
 
 // postgresScript creates the guide's role and database, and starts the server.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -82,11 +81,15 @@ func newOperator(term terminal) operator {
 func (o operator) blocks(page, heading string) []string {
 	o.Helper()
 	blocks := blocksOf(o.T, page, heading, "sh")
-	addresses := strings.NewReplacer("redis.example.com:6379", o.redis, "redis.example.com", o.redisHost)
 	for i, block := range blocks {
-		blocks[i] = addresses.Replace(block)
+		blocks[i] = o.fillIn(block)
 	}
 	return blocks
+}
+
+// fillIn replaces the address of Redis. The cluster has no registry, so images are loaded into its nodes.
+func (o operator) fillIn(text string) string {
+	return strings.NewReplacer("redis.example.com:6379", o.redis, "redis.example.com", o.redisHost, "docker push", "kind load docker-image").Replace(text)
 }
 
 // forExec and forBoth fill in the workloads of a block.
@@ -103,18 +106,11 @@ func (o operator) cli(arguments string) string {
 	return `REDISCLI_AUTH="$(cat password)" redis-cli -e -h ` + o.redisHost + " " + arguments
 }
 
-// The reader has tried the README first.
+// The reader has tried the example on kind first.
 func (o operator) install() {
-	o.run(regexp.MustCompile(`helm install (.*\\\n)*.*`).FindString(commandsOf(o.T, "../README.md", "## On Kubernetes")) + "\nhelm status locksidecar --namespace locksidecar")
-	out := o.run(o.blocks(kubernetesGuide, "## The Helm chart")[0])
-	verify.Contains(o.T, "the notes", out, "restart guard of 30s")
-	if strings.Contains(out, redisPassword) {
-		o.Errorf("the commands printed the password:\n%s", out)
-	}
-
-	o.run("kubectl apply -f examples/kubernetes/curl.yaml")
-	o.awaitLog("worker", "working on step", 1)
-	o.run("kubectl delete --cascade=foreground deployment/worker")
+	tried, _, _ := strings.Cut(commandsOf(o.T, kindPage, "## Watch a takeover"), "helm test")
+	o.run(tried + commandsOf(o.T, kindPage, "## Clean up"))
+	o.installForProduction()
 
 	o.inNamespace(o.home).deployTurns("worker", curlTurns, map[string]string{"locksidecar.io/release-on-exit": "app"})
 	o.inNamespace(o.home).deployTurns("exec", execTurns, map[string]string{"locksidecar.io/bin": "true"})
@@ -153,11 +149,13 @@ func (o operator) rollBack() {
 func (o operator) shortenGuard() {
 	blocks := o.blocks(redisPage, guardHeading)
 	o.run(forBoth(blocks[1]))
-	o.run(blocks[2])
+	for _, namespace := range []string{"default", "locksidecar"} {
+		o.run(strings.ReplaceAll(blocks[2], "lock:", "lock:production:"+namespace+":"))
+	}
 
 	pods := o.awaitTurns("worker", "exec")
 	o.wantSetting(pods, guardSetting, "30s")
-	verify.Contains(o.T, "the restart guard in Redis", o.run(o.cli("GET 'lock:#guard'")), " 30000 ")
+	verify.Contains(o.T, "the restart guard in Redis", o.run(o.cli("GET 'lock:production:default:#guard'")), " 30000 ")
 	for _, pod := range pods {
 		o.awaitSidecarLog(pod.Name, "the restart guard was shortened")
 		o.eventually(90*time.Second, "the warning of "+pod.Name+" has ended", func() (bool, string) {
@@ -191,14 +189,14 @@ func (o operator) rotatePassword() {
 func (o operator) moveLocks() {
 	blocks := o.blocks(chartPage, moveHeading)
 	o.forgetWorkload(blocks)
-	o.endGuard("lock:shop:")
+	o.endGuard("lock:production:shop:")
 	until := o.startLongTurn()
 	o.run(blocks[0])
 	o.run(forExec(blocks[0]))
 	out := o.run(forBoth(blocks[1]))
 
 	pods := o.awaitTurns("worker", "exec")
-	o.wantSetting(pods, prefixSetting, "lock:shop:")
+	o.wantSetting(pods, prefixSetting, "lock:production:shop:")
 	o.wantLongTurn(until)
 	verify.AtLeast(o.T, "listed pods and policies with the new store", strings.Count(out, pods[0].Labels["locksidecar.io/store"]), len(pods)+1)
 }
@@ -232,11 +230,21 @@ func (o operator) forgetWorkload(blocks []string) {
 func (o operator) upgrade() {
 	start := time.Now()
 	blocks := o.blocks(kubernetesGuide, "## Upgrade")
-	o.run(strings.ReplaceAll(forBoth(blocks[0]), "VERSION", "next"))
+	upgrade := strings.ReplaceAll(forBoth(blocks[0]), "VERSION", "next")
+
+	// A value with which no pod can start ends the procedure before it restarts a workload.
+	const generations = "kubectl get deployments --output=jsonpath={..metadata.generation}"
+	before := o.run(generations)
+	mistake := strings.Replace(upgrade, "--set-string", "--set resources.burstable.requests.memory=256Mi --set-string", 1)
+	o.wantFailure("set +e\n"+mistake, "WARNING: resources.burstable.requests.memory")
+	verify.Equal(o.T, "the workloads' generations", o.run(generations), before)
+	o.run("helm rollback locksidecar --namespace locksidecar")
+
+	o.run(upgrade)
 	verify.Contains(o.T, "the workloads", o.run(blocks[1]), "Deployment default/exec\nDeployment default/worker\n")
 
 	for _, pod := range o.awaitTurns("worker", "exec") {
-		verify.Equal(o.T, "the sidecar's image in "+pod.Name, pod.Spec.InitContainers[0].Image, "locksidecar:next")
+		verify.Equal(o.T, "the sidecar's image in "+pod.Name, pod.Spec.InitContainers[0].Image, "registry.example.com/locksidecar:next")
 	}
 	o.wantNoPauseSince(start)
 }

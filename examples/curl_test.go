@@ -50,11 +50,10 @@ func TestCurlSnippets(t *testing.T) {
 	}
 }
 
-// hasOwnTest reports whether a block is a transcript that TestBareCalls runs, or TestReadmeCommands in e2e.
+// hasOwnTest reports whether a block is a transcript that TestBareCalls runs.
 func hasOwnTest(t *testing.T, page, code string) bool {
 	t.Helper()
-	return slices.Contains(pagesWithBareCalls, page) && code == findBlock(t, page, "curl") ||
-		page == "README.md" && code == findBlock(t, page, "kubectl exec")
+	return slices.Contains(pagesWithBareCalls, page) && code == findBlock(t, page, "curl")
 }
 
 // A proxy that refuses every request stands in for one that cannot reach the pod's localhost.

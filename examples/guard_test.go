@@ -15,9 +15,10 @@ import (
 
 // Readers combine these examples on one Redis, where a sidecar with a shorter guard would warn.
 func TestExamplesSetTheSameRestartGuard(t *testing.T) {
-	guard := regexp.MustCompile(`(?:redis\.restartGuard=|RESTART_GUARD=|RESTART_GUARD, value: )(\w+)`)
+	guard := regexp.MustCompile(`(?:restartGuard(?:=|: )|RESTART_GUARD=|RESTART_GUARD, value: )(\w+)`)
 	for _, file := range []string{
-		"../docs/deploy/kubernetes.md", "../docs/deploy/kustomize.md", "../docs/deploy/hosts.md",
+		"../docs/deploy/production.md", "../docs/deploy/kind.md", "../charts/locksidecar-lib/README.md",
+		"../docs/deploy/kustomize.md", "../docs/deploy/hosts.md",
 		"../README.md", "../docs/guides/jobs.md", "kubernetes/curl.yaml", "kubernetes/curl-without-chart.yaml",
 		"kubernetes/job.yaml", "kubernetes/kustomize/kustomization.yaml",
 	} {
@@ -70,9 +71,10 @@ func TestExamplesWaitForLongerThanTheRestartGuard(t *testing.T) {
 		return d
 	}
 
-	// The README's pod and the webhook have a running sidecar. redis-py's parameter is only translated.
+	// The pod on kind and the webhook have a running sidecar. redis-py's parameter is only translated.
 	notAJob := regexp.MustCompile(`kubectl exec -q b|create-invoice|blocking_timeout`)
-	files := append(pages(), jobsGuide, redisPage, "docs/commands.md", "docs/deploy/release-on-exit.md",
+	files := append(pages(), jobsGuide, redisPage, productionPage, "docs/deploy/kind.md",
+		"docs/commands.md", "docs/deploy/release-on-exit.md",
 		"clients/python/README.md", "examples/python/once.py", "examples/shell/bound.sh",
 		"examples/python/stock.py", "examples/python/worker.py", "examples/python/workers.py")
 

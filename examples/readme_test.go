@@ -75,9 +75,10 @@ func (s snippet) refusesSecondCopy() {
 
 func TestReadmeExecAndLibrary(t *testing.T) {
 	python := strings.Replace(findBlock(t, "README.md", "import locksidecar"), `print("working")`, `__import__("os").system('echo "working"')`, 1)
+	pythonPath := findAll(t, "docs/deploy/install.md", "`(PYTHONPATH=.*?)`")[0][1]
 	for example, code := range map[string]string{
 		"exec":   findBlock(t, "README.md", "locksidecar exec"),
-		"Python": "PYTHONPATH=" + shellQuote(sidecartest.Root) + "/clients/python/src /usr/bin/python3 -B - <<'END'\n" + python + "END",
+		"Python": strings.Replace(pythonPath, "CLONE", shellQuote(sidecartest.Root), 1) + " /usr/bin/python3 -B - <<'END'\n" + python + "END",
 	} {
 		for name, test := range map[string]func(snippet){
 			"long work keeps the lock": snippet.keepsLockDuringLongWork,
@@ -115,34 +116,4 @@ func (s snippet) waitsForStore() {
 
 	s.redis.Restart()
 	p.Await("working")
-}
-
-func TestReadmeSchedule(t *testing.T) {
-	code := findBlock(t, "README.md", "locksidecar schedule")
-
-	t.Run("one of two copies does long work", func(t *testing.T) {
-		t.Parallel()
-		s := newSnippet(t, code)
-		makeReportDue(s.sidecar)
-		first, finish := s.start("")
-		first.Await("working")
-		second, _ := s.elsewhere().start("")
-		awaitWaiting(t, s.other)
-		awaitLongWork(t, s.sidecar)
-
-		finish()
-		verify.Eventually(t, "the tick has succeeded", func() bool {
-			return !strings.Contains(s.other.Must(200, "GET", "/last-success/nightly-report", ""), "2000-01-01")
-		})
-		verify.Eventually(t, "the second copy is idle", func() bool { return !strings.Contains(s.other.Must(200, "GET", "/locks", ""), "nightly-report") })
-		s.wantNoWork(second, "of the second copy")
-	})
-
-	t.Run("waits for its store", func(t *testing.T) {
-		t.Parallel()
-		s := newSnippet(t, code)
-		makeReportDue(s.sidecar)
-		s.redis.Do("SAVE")
-		s.waitsForStore()
-	})
 }

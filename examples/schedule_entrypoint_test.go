@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func scheduleSeveralCommands(t *testing.T, r *reader) {
@@ -56,4 +57,34 @@ kill -0 $ENTRYPOINT_PID && echo the report is complete, and the entrypoint is wa
 	term.run("chmod +x report.sh cleanup.sh")
 	makeTickDue(t, term.sidecar)
 	return term.start("ENTRYPOINT_PID=$$ exec " + writeScript(t, "entrypoint", entrypoint)), reports
+}
+
+func TestScheduledCommand(t *testing.T) {
+	code := strings.Replace(findBlock(t, "docs/guides/container.md", "./report.sh"), "./report.sh", `echo "working"`, 1)
+
+	t.Run("one of two copies does long work", func(t *testing.T) {
+		t.Parallel()
+		s := newSnippet(t, code)
+		makeReportDue(s.sidecar)
+		first, finish := s.start("")
+		first.Await("working")
+		second, _ := s.elsewhere().start("")
+		awaitWaiting(t, s.other)
+		awaitLongWork(t, s.sidecar)
+
+		finish()
+		verify.Eventually(t, "the tick has succeeded", func() bool {
+			return !strings.Contains(s.other.Must(200, "GET", "/last-success/nightly-report", ""), "2000-01-01")
+		})
+		verify.Eventually(t, "the second copy is idle", func() bool { return !strings.Contains(s.other.Must(200, "GET", "/locks", ""), "nightly-report") })
+		s.wantNoWork(second, "of the second copy")
+	})
+
+	t.Run("waits for its store", func(t *testing.T) {
+		t.Parallel()
+		s := newSnippet(t, code)
+		makeReportDue(s.sidecar)
+		s.redis.Do("SAVE")
+		s.waitsForStore()
+	})
 }

@@ -26,6 +26,8 @@ func TestVersionsAgree(t *testing.T) {
 		{"clients/node/package.json", `^  "version": "(.*)"`},
 		{"cmd/locksidecar/command_version.go", `sourceVersion = "(.*)"`},
 		{"docs/deploy/install.md", `^version=(.*)`},
+		{"docs/deploy/production.md", `^make image .*:(\S+)`},
+		{"docs/deploy/production.md", `^docker push .*:(\S+)`},
 		{"docs/openapi.yaml", `^  version: (.*)`},
 		{"examples/java/Leader.java", `locksidecar-(.*?)\.jar`},
 		{"examples/java/Stock.java", `locksidecar-(.*?)\.jar`},

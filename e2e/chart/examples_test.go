@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Every example must be admitted without warnings by the chart as the README installs it. On
+// Every example must be admitted without warnings by the chart as the manual installs it. On
 // Leases, it must get a TTL that suits them.
 func TestExampleManifests(t *testing.T) {
 	c := installed(t, minimal().with("redis.restartGuard", "30s"))

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -56,4 +58,17 @@ func TestErrorsForALongerTTLNameTheValueThatLimitsIt(t *testing.T) {
 			verify.Contains(t, name+": the error before its advice", before, noLongTTL)
 		}
 	}
+}
+
+func TestFirstValuesOfBothChartsGiveTheSameSafeSidecar(t *testing.T) {
+	t.Parallel()
+	var chart, library values
+	verify.NoError(t, yaml.Unmarshal([]byte(yamlBlock(t, "../../docs/deploy/production.md", "redis:")), &chart))
+	verify.NoError(t, yaml.Unmarshal([]byte(yamlBlock(t, libraryDir+"/README.md", "redis:")), &library))
+
+	want := withSidecar(t, pod(t, ""), library["locksidecar"].(map[string]any))
+	installed(t, chart).checkMutation(t, pod(t, ""), want)
+	settings := env(want.Spec.InitContainers[0])
+	verify.Equal(t, "the restart guard", settings["REDIS_RESTART_GUARD"], "30s")
+	verify.Equal(t, "the key prefix", settings["KEY_PREFIX"], "lock:production:$(POD_NAMESPACE):")
 }

@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -10,35 +8,33 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// TestReadmeCommands runs the README's Kubernetes commands in a shell. Test images
+const kindPage = "../docs/deploy/kind.md"
+
+// TestKindAsDocumented runs the page's commands in a shell. Test images
 // stand in for the images that the commands do not build.
-func TestReadmeCommands(t *testing.T) {
+func TestKindAsDocumented(t *testing.T) {
 	skipIfShort(t)
 	for _, major := range []string{"3", "4"} {
 		t.Run("Helm "+major, func(t *testing.T) {
-			s := getCluster(t).newScenario(t, "readme-helm"+major)
+			s := getCluster(t).newScenario(t, "kind-helm"+major)
 			s.loadExampleImages()
 			term := newTerminal(s, "..")
 			if major == "3" {
 				term = term.withHelm3()
 			}
 			verify.Contains(t, "Helm's version", term.run("helm version --short"), "v"+major+".")
-			followReadme(t, term)
+			followKindPage(t, term)
 		})
 	}
 }
 
-func followReadme(t *testing.T, term terminal) {
-	guide, err := os.ReadFile(kubernetesGuide)
-	verify.NoError(t, err)
-	deletePods := regexp.MustCompile("`(kubectl delete [^`]*pod/a[^`]*)`").FindStringSubmatch(string(guide))[1]
-	defer term.run(deletePods + `
-		kubectl delete --ignore-not-found -f examples/kubernetes/redis.yaml` + uninstallChart)
+func followKindPage(t *testing.T, term terminal) {
+	defer term.run(commandsOf(t, kindPage, "## Clean up") + uninstallChart)
 
-	blocks := blocksOf(t, "../README.md", "## On Kubernetes", "sh")
+	blocks := blocksOf(t, kindPage, "## Watch a takeover", "sh")
 	term.run(blocks[0] + blocks[1])
-	term.follow(blocksOf(t, "../README.md", "## On Kubernetes", "console")[0])
-	term.run("kubectl apply -f examples/kubernetes/curl.yaml") // which the README recommends next
+	term.follow(blocksOf(t, kindPage, "## Watch a takeover", "console")[0])
+	term.run("kubectl apply -f examples/kubernetes/curl.yaml") // which the page recommends next
 	term.run(blocks[2])
 
 	s := term.inNamespace("default")
@@ -79,5 +75,5 @@ func followReadme(t *testing.T, term terminal) {
 	})
 
 	term.run("helm upgrade locksidecar charts/locksidecar --namespace locksidecar --reset-then-reuse-values --set redis.existingSecret=missing")
-	verify.Contains(t, "the cause of a failed test", term.failHelmTest("../README.md"), "Secret-missing-in-namespace-locksidecar")
+	verify.Contains(t, "the cause of a failed test", term.failHelmTest(kindPage), "Secret-missing-in-namespace-locksidecar")
 }
