@@ -83,16 +83,15 @@ func TestTextsOfTheRestartGuardNameBothCauses(t *testing.T) {
 				"the 503":                p.await(503, "store_recovering", "POST /locks/k").Body,
 				"/readyz":                p.await(503, "", "GET /readyz").Body,
 				"the health check's log": p.Await("the store grants no locks"),
+				"the request's log":      p.Await("store_recovering"),
 				"status":                 c.want(exitNotAcquired, "status --direct k").Stdout.String(),
 				"exec":                   c.want(exitUnavailable, "exec --direct -n k -- true").Stderr.String(),
 			} {
-				for _, want := range []string{"first use", "loss of data", "by itself"} {
+				for _, want := range []string{"its first use", "loss of data", "by itself"} {
 					verify.Contains(t, place, text, want)
 				}
 			}
 
-			// This message is repeated for each request, so it leaves the causes to the health check.
-			verify.Contains(t, "the request's log", p.Await("store_recovering"), "the restart guard ends by itself")
 			for line := range strings.Lines(p.await(503, "", "GET /readyz").Body) {
 				if strings.Contains(line, "recovering") {
 					verify.Contains(t, "a line of /readyz", line, "by itself")

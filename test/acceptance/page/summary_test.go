@@ -51,6 +51,6 @@ func TestLossDuringTheRestartGuardIsShownAsAFailure(t *testing.T) {
 
 	b := newTab(t)
 	b.open(p, "/")
-	b.awaitText("summary", "1 lock was lost in the last ten minutes. New locks are paused")
+	b.awaitText("summary", "1 lock was lost in the last ten minutes. The restart guard pauses")
 	want(b, `document.getElementById("summary").dataset.level`, "bad")
 }
