@@ -75,6 +75,12 @@ func newOperator(term terminal) operator {
 	port := h.kubectl("expose", "pod/redis", "--name=outside", "--port=6379", "--type=NodePort", "--output=jsonpath={.spec.ports[0].nodePort}")
 	o := operator{term, term.namespace, term.pod("redis").Status.HostIP + " -p " + port}
 	o.scenario = o.inNamespace("default")
+
+	// kube-proxy opens the port some time after the Service exists.
+	o.eventually(time.Minute, "Redis answers outside the cluster", func() (bool, string) {
+		out, err := o.try(o.cli("PING"))
+		return err == nil, out
+	})
 	return o
 }
 
