@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/e2e/journal"
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -49,8 +50,8 @@ func TestNamespacesKeepTheirOwnLeases(t *testing.T) {
 
 func TestUpgradeKeepsLeases(t *testing.T) {
 	skipIfShort(t)
-	t.Run("0.4.0", func(t *testing.T) { testUpgradeKeepsLeases(t, chartOf(t, "62c2864")) })
-	t.Run("0.6.0", func(t *testing.T) { testUpgradeKeepsLeases(t, chartOf(t, "5f9f222")) })
+	t.Run("0.4.0", func(t *testing.T) { testUpgradeKeepsLeases(t, chartOf(t, "0.4.0")) })
+	t.Run("0.6.0", func(t *testing.T) { testUpgradeKeepsLeases(t, chartOf(t, "0.6.0")) })
 }
 
 // With the earlier chart, two namespaces share the Leases in the release's namespace. A pod
@@ -83,9 +84,10 @@ func testUpgradeKeepsLeases(t *testing.T, chart string) {
 	}
 }
 
-// chartOf extracts the chart of a commit, and returns its directory.
-func chartOf(t *testing.T, commit string) string {
+// chartOf extracts the chart of an earlier release, and returns its directory.
+func chartOf(t *testing.T, version string) string {
 	t.Helper()
+	commit := sidecartest.ReleaseOf(version).Commit
 	dir := t.TempDir()
 	extract := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c",
 		`git -c safe.directory="$PWD" archive "$0" charts/locksidecar | tar -x -C "$1"`, commit, dir)

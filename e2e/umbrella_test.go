@@ -85,7 +85,7 @@ func TestUpgradeOfASubchartKeepsItsLock(t *testing.T) {
 	}
 	const lock = "localhost:5625/locks/report"
 
-	h.installUntilCleanup("shop", h.umbrellaChart(chartOf(t, "8560fa7")+"/charts/locksidecar-lib", "api"), nil)
+	h.installUntilCleanup("shop", h.umbrellaChart(chartOf(t, "0.9.0")+"/charts/locksidecar-lib", "api"), nil)
 	h.startSubchartPod("api")
 	verify.Equal(t, "the status of the first POST", curl("api", "-d", "wait=30s", lock), "201")
 

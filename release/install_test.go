@@ -12,14 +12,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-const (
-	module = "github.com/locksidecar/locksidecar"
-
-	// singleModuleCommit is version 0.4.0.
-	singleModuleCommit = "62c2864"
-)
+const module = "github.com/locksidecar/locksidecar"
 
 // testInstall installs the binary and each client outside the checkout, and takes a lock with it.
 func (r release) testInstall(t *testing.T) {
@@ -114,7 +111,7 @@ func (r release) goEnvironment(t *testing.T) []string {
 	// upgradeGoClient needs version 0.4.0 under the current module path.
 	old := r.user(t, t.TempDir())
 	old.run("git", "clone", "--quiet", "--no-checkout", r.remote, ".")
-	old.run("git", "checkout", "--quiet", singleModuleCommit)
+	old.run("git", "checkout", "--quiet", sidecartest.ReleaseOf("0.4.0").Commit)
 	run(t, "../tools/rename", repository, old.dir)
 	old.run("git", "commit", "--quiet", "--all", "--allow-empty", "--message=Rename the repository")
 	old.run("git", "push", "--quiet", "origin", "HEAD:refs/tags/v0.4.0")

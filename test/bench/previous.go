@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
@@ -55,8 +54,7 @@ func previousOnKubernetes(r *runner) []result {
 
 // previousOnPostgres gives each version a server, on which it creates its own schema.
 func previousOnPostgres(r *runner) []result {
-	i := slices.IndexFunc(sidecartest.Releases, func(r sidecartest.Release) bool { return r.Version == postgresReference })
-	reference := r.startRelease(sidecartest.Releases[i], startPostgresBackend(r), 1)
+	reference := r.startRelease(sidecartest.ReleaseOf(postgresReference), startPostgresBackend(r), 1)
 	previous := r.startRelease(sidecartest.LatestRelease(), startPostgresBackend(r), 1)
 	current := r.startCurrent(startPostgresBackend(r), 1)
 

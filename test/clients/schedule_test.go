@@ -102,8 +102,8 @@ func TestSchedule(t *testing.T) {
 }
 
 var (
-	buildWithoutAttempts  = sync.OnceValues(sidecartest.Release{Version: "0.7.0", Commit: "820740f"}.Build)
-	buildWithoutSchedules = sync.OnceValues(sidecartest.Release{Version: "0.6.0", Commit: "5f9f222"}.Build)
+	buildWithoutAttempts  = sync.OnceValues(sidecartest.ReleaseOf("0.7.0").Build)
+	buildWithoutSchedules = sync.OnceValues(sidecartest.ReleaseOf("0.6.0").Build)
 )
 
 // binaryWithoutSchedules returns the last release that has no schedules.
