@@ -49,12 +49,13 @@ func TestNamedFiles(t *testing.T) {
 		sourceFile = "`(\\w[\\w./-]*\\.(?:go|lua|md|tpl))`"
 	)
 
-	paths := listPaths(t)
+	files := listFiles(t)
 	for page, text := range readFiles(t, ".md") {
 		for _, name := range slices.Concat(captures(fromRoot, text), captures(sourceFile, text)) {
-			matches := func(p string) bool { return strings.HasSuffix("/"+p, "/"+name) }
-			if !isGenerated(name) && !slices.ContainsFunc(paths, matches) {
-				t.Errorf("%s names %s, which does not exist", page, name)
+			// The name can be that of a directory.
+			matches := func(file string) bool { return strings.Contains("/"+file+"/", "/"+name+"/") }
+			if !slices.ContainsFunc(files, matches) {
+				t.Errorf("%s names %s, which does not exist or needs git add", page, name)
 			}
 		}
 	}
@@ -153,39 +154,11 @@ func captures(pattern, text string) []string {
 	return groups
 }
 
-// isGenerated reports whether a path is in a directory that a source archive lacks.
-func isGenerated(name string) bool {
-	return slices.ContainsFunc([]string{".git/", "bin/", "dist/", "artifacts/"}, func(dir string) bool {
-		return strings.HasPrefix(name+"/", dir)
-	})
-}
-
-// listPaths returns the repository's files and directories. It does not need git.
-func listPaths(t *testing.T) []string {
-	t.Helper()
-	var paths []string
-	err := fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if entry.IsDir() && isGenerated(name) {
-			return fs.SkipDir
-		}
-
-		paths = append(paths, name)
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return paths
-}
-
 // readFiles returns the content of each file whose name has one of the suffixes.
 func readFiles(t *testing.T, suffixes ...string) map[string]string {
 	t.Helper()
 	files := make(map[string]string)
-	for _, name := range listPaths(t) {
+	for _, name := range listFiles(t) {
 		if strings.Contains(name, "/testdata/") {
 			continue // fragments of generated pages are checked in those pages
 		}

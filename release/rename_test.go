@@ -9,7 +9,7 @@ import (
 )
 
 func TestRename(t *testing.T) {
-	files := []string{"go.mod", "tools/rename", "docs/deploy/install.md", "docs/openapi.yaml", "docs/chart.md", "release/go.mod"}
+	files := []string{".gitignore", "go.mod", "release/main.go", "tools/files", "tools/rename", "docs/deploy/install.md", "docs/openapi.yaml", "docs/chart.md", "release/go.mod"}
 	u := copyOf(t, files...)
 	before := u.run("cat", files...)
 
