@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/postgrestest"
+	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 )
 
 var columns = []string{"Measurement", "locksidecar", "Baseline", "Ratio"}
@@ -138,7 +139,7 @@ func percentile(values []time.Duration, p int) float64 {
 
 // caption describes the software versions and the hardware.
 func (r *runner) caption() string {
-	redis := must(exec.Command("redis-server", "--version").Output())
+	redis := must(exec.Command(redistest.Binary(), "--version").Output())
 	versions := strings.Join(strings.Fields(string(redis))[:3], " ")
 	if out, err := exec.Command(etcdBinary(), "--version").Output(); err == nil { // only the etcd rows need it
 		firstLine, _, _ := strings.Cut(string(out), "\n")
