@@ -11,8 +11,8 @@ import (
 func treeWithBuildOutput(t *testing.T) user {
 	u := copyOf(t, ".gitignore", "tools/files")
 	u.run("sh", "-ec", `
-		for file in 'a page.md' docs/bin/page.md bin/a.md vendor/a.md test/vendor/a.md venv/a.md \
-			node_modules/a.md clients/python/a.egg-info/a.md docs/testdata/rapid/a.md docs/docs.test; do
+		for file in 'a page.md' lib/bin/page.md bin/a.md vendor/a.md test/vendor/a.md venv/a.md \
+			node_modules/a.md clients/python/a.egg-info/a.md lib/testdata/rapid/a.md lib/lib.test; do
 			mkdir -p "$(dirname "$file")"
 			touch "$file"
 		done
@@ -20,12 +20,12 @@ func treeWithBuildOutput(t *testing.T) user {
 	return u
 }
 
-const ownFiles = ".gitignore\na page.md\ndocs/bin/page.md\ntools/files\n"
+const ownFiles = ".gitignore\na page.md\nlib/bin/page.md\ntools/files\n"
 
 func TestFilesOfAnArchive(t *testing.T) {
 	u := treeWithBuildOutput(t)
 	verify.Equal(t, "files", u.run("tools/files"), ownFiles)
-	verify.Equal(t, "pages", u.run("tools/files", "*.md", "docs/*"), "a page.md\ndocs/bin/page.md\n")
+	verify.Equal(t, "pages", u.run("tools/files", "*.md", "lib/*"), "a page.md\nlib/bin/page.md\n")
 
 	outer := copyOf(t)
 	outer.run("git", "init", "--quiet")
