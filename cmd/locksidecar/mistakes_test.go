@@ -28,6 +28,8 @@ func TestMessagesLeadToTheCure(t *testing.T) {
 		{64, "locksidecar exec --timeout 1s k -- true", "--max-hold"},
 		{64, "locksidecar exec --cron 0 3 * * * k -- true", "quotes"},
 		{127, "locksidecar exec k -- --ttl 5s true", "--ttl"},
+		{127, "locksidecar exec k -- --ttl 5s true", "must come before --"},
+		{127, "locksidecar schedule k @daily -- --attempts 1 true", "must come before --"},
 		{127, "locksidecar exec k -- --port 80", "the program is missing"},
 		{127, "locksidecar schedule k @daily -- --port 80", "the program is missing"},
 		{127, "locksidecar exec k -- A=1 true", " env "},

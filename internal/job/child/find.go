@@ -72,7 +72,7 @@ func explainNotFound(name string, err error) string {
 	case strings.ContainsAny(name, " |&;<>$"), slices.Contains(shellBuiltins, name):
 		return "; to use shell syntax, run it with sh -c"
 	case strings.HasPrefix(name, "-"):
-		return "; the program is missing, or its name does not directly follow --"
+		return "; either the program is missing, or this is a flag of locksidecar, which must come before --"
 	case strings.Contains(name, "="):
 		return "; to set a variable, put env before it"
 	case err == exec.ErrNotFound && exists(name):
