@@ -19,8 +19,9 @@ import (
 
 const (
 	chartPage    = "../docs/chart.md"
-	redisPage    = "../docs/deploy/stores/redis.md"
-	guardHeading = "### Change or turn off the restart guard"
+	redisPage    = "../docs/deploy/stores/redis-administration.md"
+	upgradePage  = "../docs/operate/upgrading.md"
+	guardHeading = "## Change or turn off the restart guard"
 	moveHeading  = "## Change the store"
 
 	guardSetting  = "LOCKSIDECAR_REDIS_RESTART_GUARD"
@@ -235,7 +236,7 @@ func (o operator) forgetWorkload(blocks []string) {
 
 func (o operator) upgrade() {
 	start := time.Now()
-	blocks := o.blocks(kubernetesGuide, "## Upgrade")
+	blocks := o.blocks(upgradePage, "## Upgrade with Helm")
 	upgrade := strings.ReplaceAll(forBoth(blocks[0]), "VERSION", "next")
 
 	// A value with which no pod can start ends the procedure before it restarts a workload.

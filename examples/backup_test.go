@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -21,7 +22,20 @@ func leaveToBackupTest(_ *testing.T, r *reader) { r.next("sh") }
 
 var backupCommand = regexp.MustCompile(`bash [^'\n]*'pg_dump [^']*'`)
 
-// Each text that introduces exec or schedule must show the pipe before any other command.
+// linkedBackup returns the command that a guide links to. The link, and the warning beside it,
+// must precede the guide's first command.
+func linkedBackup(t *testing.T, guide string) string {
+	t.Helper()
+	link := findAll(t, guide, "\\A(?s:.*?)\\*\\*Put a pipe.*`pipefail`.*\\[example of a backup\\]\\((.*?)#(.*?)\\)")[0]
+	if strings.Contains(link[0], "```") {
+		t.Errorf("%s has a command before its warning about pipes", guide)
+	}
+
+	heading := "(?is)\n## " + strings.ReplaceAll(link[2], "-", " ") + "\n.*?\n## "
+	return backupCommand.FindString(findAll(t, path.Join(path.Dir(guide), link[1]), heading)[0][0])
+}
+
+// The help and the reference must show the pipe before any other command.
 func TestBackupThroughAPipe(t *testing.T) {
 	help := func(command string) string {
 		return start(t, new(sidecartest.Process), sidecartest.Binary(t), command, "--help").WantExit(0).Stdout.String()
@@ -32,10 +46,8 @@ func TestBackupThroughAPipe(t *testing.T) {
 		text string
 		run  func(*backupHosts)
 	}{
-		"jobs.md":         {readFile(t, jobsGuide), (*backupHosts).underExec},
 		"exec.md":         {readFile(t, "docs/exec.md"), (*backupHosts).underExec},
 		"exec --help":     {help("exec"), (*backupHosts).underExec},
-		"container.md":    {readFile(t, "docs/guides/container.md"), (*backupHosts).underSchedule},
 		"schedule --help": {help("schedule"), (*backupHosts).underSchedule},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -135,10 +147,11 @@ func (h *backupHosts) underSchedule() {
 	h.runSchedule("locksidecar schedule --attempts 1 backup '@every 1s'")
 }
 
-// scheduleBackup runs a whole block, with its own flags.
-func scheduleBackup(t *testing.T, block string) {
-	job, command, _ := strings.Cut(everySecond(block), " -- ")
-	newBackupHosts(t, command).runSchedule(job)
+// scheduleBackup runs a block of a guide, with the linked backup in place of its command.
+func scheduleBackup(t *testing.T, guide, block string) {
+	job, _, _ := strings.Cut(everySecond(block), " -- ")
+	job = strings.Replace(job, "nightly-report", "backup", 1)
+	newBackupHosts(t, linkedBackup(t, guide)).runSchedule(job)
 }
 
 func (h *backupHosts) runSchedule(job string) {

@@ -1,6 +1,7 @@
 package examples
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,8 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 var httpOnLock = regexp.MustCompile(`(?s)(curl|wget).*/locks/|/locks/.*(curl|wget)`)
@@ -84,5 +87,22 @@ func TestAdviceForHTTPProxy(t *testing.T) {
 			}
 			run(variables, client.command, client.option, url).WantExit(0, `"held"`)
 		}
+	}
+}
+
+func TestHeartbeatGuideStatesTheValidity(t *testing.T) {
+	t.Parallel()
+	stated := findAll(t, httpGuide, "validity ends,\\** about ([\\d.]+) s after the last renewal with a `ttl` of (\\d+) s")[0]
+	var grant struct {
+		ValidForMS float64 `json:"valid_for_ms"`
+	}
+	sidecar := sidecartest.Start(t)
+	sent := time.Now()
+	verify.NoError(t, json.Unmarshal([]byte(sidecar.Must(201, "POST", "/locks/report", "renew=false&ttl="+stated[2]+"s")), &grant))
+
+	want, err := time.ParseDuration(stated[1] + "s")
+	verify.NoError(t, err)
+	if got := time.Duration(grant.ValidForMS) * time.Millisecond; got > want || got+time.Since(sent) < want-50*time.Millisecond {
+		t.Errorf("validity = %v, want about %v", got, want)
 	}
 }

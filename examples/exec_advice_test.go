@@ -15,7 +15,10 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-const execPage = "docs/exec.md"
+const (
+	execPage        = "docs/exec.md"
+	runningOncePage = "docs/running-once.md"
+)
 
 // A pod of migration.yaml is deleted while the server works for it, and the next pod repeats the
 // migration. The rows with 200 invoices show why each piece of advice is needed.
@@ -73,7 +76,7 @@ func TestAdviceForSQL(t *testing.T) {
 
 // The first upload of a backup fails, so the Job starts another pod. A third pod is a duplicate start.
 func TestAdviceForInitContainer(t *testing.T) {
-	findAll(t, execPage, "An init container prepares files.*`emptyDir`.*`--id` only in the container that completes the job")
+	findAll(t, runningOncePage, "An init container prepares files.*`emptyDir`.*`--id` only in the container that completes the job")
 
 	for name, tt := range map[string]struct{ initCommand, uploaded string }{
 		"run ID in both containers":         {"locksidecar exec --id 1 dump --", ""},
@@ -176,4 +179,15 @@ func TestAdviceForExecInCompose(t *testing.T) {
 		worker.start(t, sidecar, []string{"sh"}).WantExit(3, `"state":"held"`)
 		awaitNoLocks(t, sidecar)
 	}
+}
+
+// exec waits for the daemon, but reports only the command's result.
+func TestFailedDaemonCountsAsASuccess(t *testing.T) {
+	t.Parallel()
+	flag := findAll(t, execPage, "pass `(\\S+)`: .*A daemon's failure still counts as the job's success")[0][1]
+	term := newTerminal(t, sidecartest.Start(t))
+	job := "locksidecar exec --id 1 " + flag + " report -- setsid -f sh -c 'echo daemon fails; exit 3'"
+
+	term.start(job).WantExit(0, "daemon fails")
+	term.start(job).WantExit(0, "skipped")
 }

@@ -163,7 +163,7 @@ type replacement struct {
 
 func stopServerInUse(t *testing.T) replacement {
 	user := "user locksidecar"
-	for _, rules := range findAll(t, redisPage, "<!-- acl: (?:single|checks) -->\n```\nACL SETUSER locksidecar( .*)") {
+	for _, rules := range findAll(t, redisAdministrationPage, "<!-- acl: (?:single|checks) -->\n```\nACL SETUSER locksidecar( .*)") {
 		user += strings.Replace(rules[1], "PASSWORD", "own-password", 1)
 	}
 	login := []string{"REDIS_USERNAME=locksidecar", "REDIS_PASSWORD=own-password"}

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	redisPage     = "docs/deploy/stores/redis.md"
-	adminPassword = "a$dmin%s" // neither the shell nor printf may interpret it
+	redisPage               = "docs/deploy/stores/redis.md"
+	redisAdministrationPage = "docs/deploy/stores/redis-administration.md"
+	adminPassword           = "a$dmin%s" // neither the shell nor printf may interpret it
 )
 
 // pasteAsAdministrator runs commands beside the file "password". As in an interactive shell, a
@@ -45,10 +46,10 @@ func TestAdviceEndsThePauseOfAMistypedRestartGuard(t *testing.T) {
 		"troubleshooting":            findAll(t, "docs/operate/troubleshooting.md", `(?s)### Redis has restarted.*?\n#`)[0][0],
 	} {
 		verify.Contains(t, place, text, "longer value")
-		verify.Contains(t, place, text, "redis.md#change-or-turn-off-the-restart-guard")
+		verify.Contains(t, place, text, "#change-or-turn-off-the-restart-guard")
 	}
 
-	commands := strings.ReplaceAll(findBlock(t, redisPage, "'lock:#guard' off"), "redis.example.com", strings.Replace(server.Addr(), ":", " -p ", 1))
+	commands := strings.ReplaceAll(findBlock(t, redisAdministrationPage, "'lock:#guard' off"), "redis.example.com", strings.Replace(server.Addr(), ":", " -p ", 1))
 	pasteAsAdministrator(t, sidecar, "wrong", commands).WantExit(1, "WRONGPASS")
 	pasteAsAdministrator(t, sidecar, adminPassword, commands).WantExit(0)
 	sidecar.Must(201, "POST", "/locks/report", "wait=30s")
@@ -58,7 +59,7 @@ func TestAdviceEndsThePauseOfAMistypedRestartGuard(t *testing.T) {
 // See https://github.com/redis/redis/issues/14541.
 func TestLockOutlastsARestartWithTheDefaultUserDisabled(t *testing.T) {
 	t.Parallel()
-	disable := findAll(t, redisPage, "write `(user default off[^`]*)`")[0][1]
+	disable := findAll(t, redisAdministrationPage, "write `(user default off[^`]*)`")[0][1]
 	server := redistest.Start(t, "appendonly yes", "appendfsync always", disable, "user app on >own-password ~* &* +@all")
 	login := []string{"REDIS_USERNAME=app", "REDIS_PASSWORD=own-password"}
 

@@ -229,7 +229,8 @@ func main() {
 }
 
 func scheduleCommand(t *testing.T, r *reader) {
-	scheduleBackup(t, r.next("sh"))
+	block := r.next("sh")
+	scheduleBackup(t, "docs/guides/container.md", block)
 
 	// Each run lasts until it has both its response and SIGTERM. If a run ended earlier, the
 	// signal could reach the next tick's script before its trap, and the exit code would be 143.
@@ -242,6 +243,6 @@ until wait; do :; done
 	term, reports := newTerminal(t, sidecartest.Start(t)), startReports(t)
 	term.save("report.sh", fmt.Sprintf(report, reports.url))
 	term.run("chmod +x report.sh")
-	command := "exec " + everySecond(r.next("sh"))
+	command := "exec " + everySecond(block)
 	reports.replaceDuringRun(t, term.sidecar, 0, func() *sidecartest.Process { return term.start(command) })
 }

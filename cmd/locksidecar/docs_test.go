@@ -57,12 +57,12 @@ func TestDocumentedRedisCommandsHideTokens(t *testing.T) {
 	p := startOnRedis(t, r)
 	p.want(201, "", "POST nightly-report")
 	p.wait("nightly-report")
-	page, err := os.ReadFile("../../docs/deploy/stores/redis.md")
+	page, err := os.ReadFile("../../docs/deploy/stores/redis-administration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	_, section, _ := strings.Cut(string(page), "### Inspect a lock with redis-cli")
+	_, section, _ := strings.Cut(string(page), "## Inspect a lock with redis-cli")
 	_, port, _ := strings.Cut(r.Addr(), ":")
 	var out []byte
 	for _, line := range regexp.MustCompile(`(?m)^redis-cli (.*)`).FindAllStringSubmatch(section, -1) {

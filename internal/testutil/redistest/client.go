@@ -141,21 +141,21 @@ func (s *Server) Denied() (all []string) {
 var goModPath = sync.OnceValues(func() ([]byte, error) { return exec.Command("go", "env", "GOMOD").Output() })
 
 // DocumentedACL returns the rules, without the password, of the ACL SETUSER command that
-// follows "<!-- acl: name -->" in docs/deploy/stores/redis.md.
+// follows "<!-- acl: name -->" in docs/deploy/stores/redis-administration.md.
 func DocumentedACL(t testing.TB, name string) []string {
 	t.Helper()
 	goMod, err := goModPath()
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join(filepath.Dir(string(goMod)), "docs/deploy/stores/redis.md"))
+	page, err := os.ReadFile(filepath.Join(filepath.Dir(string(goMod)), "docs/deploy/stores/redis-administration.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, _ := strings.Cut(string(page), "<!-- acl: "+name+" -->\n```\nACL SETUSER ")
 	line, _, found := strings.Cut(rest, "\n```")
 	if !found {
-		t.Fatalf("docs/deploy/stores/redis.md has no ACL SETUSER command for %q", name)
+		t.Fatalf("docs/deploy/stores/redis-administration.md has no ACL SETUSER command for %q", name)
 	}
 	return slices.DeleteFunc(strings.Fields(line)[1:], func(rule string) bool { return rule == ">PASSWORD" })
 }
