@@ -75,5 +75,5 @@ func followKindPage(t *testing.T, term terminal) {
 	})
 
 	term.run("helm upgrade locksidecar charts/locksidecar --namespace locksidecar --reset-then-reuse-values --set redis.existingSecret=missing")
-	verify.Contains(t, "the cause of a failed test", term.failHelmTest(kindPage), "Secret-missing-in-namespace-locksidecar")
+	verify.Contains(t, "the cause of a failed test", term.failHelmTest(chartPage), "Secret-missing-in-namespace-locksidecar")
 }
