@@ -30,6 +30,7 @@ func TestMessagesLeadToTheCure(t *testing.T) {
 		{127, "locksidecar exec k -- --ttl 5s true", "--ttl"},
 		{127, "locksidecar exec k -- --ttl 5s true", "must come before --"},
 		{127, "locksidecar schedule k @daily -- --attempts 1 true", "must come before --"},
+		{127, "locksidecar exec k -- '--cron=0 3 * * *' true", "must come before --"},
 		{127, "locksidecar exec k -- --port 80", "the program is missing"},
 		{127, "locksidecar schedule k @daily -- --port 80", "the program is missing"},
 		{127, "locksidecar exec k -- A=1 true", " env "},

@@ -69,10 +69,10 @@ func explainNotFound(name string, err error) string {
 	switch {
 	case err == syscall.ENOENT && exists(name):
 		return "; the file exists, but its interpreter does not (check the #! line, also for CRLF line endings)"
-	case strings.ContainsAny(name, " |&;<>$"), slices.Contains(shellBuiltins, name):
-		return "; to use shell syntax, run it with sh -c"
 	case strings.HasPrefix(name, "-"):
 		return "; either the program is missing, or this is a flag of locksidecar, which must come before --"
+	case strings.ContainsAny(name, " |&;<>$"), slices.Contains(shellBuiltins, name):
+		return "; to use shell syntax, run it with sh -c"
 	case strings.Contains(name, "="):
 		return "; to set a variable, put env before it"
 	case err == exec.ErrNotFound && exists(name):
