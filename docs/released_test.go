@@ -28,6 +28,7 @@ var releasedTargets = []string{
 	"docs/client-api.md",
 	"docs/commands.md",
 	"docs/compatibility.md",
+	"docs/compatibility.md#between-releases",
 	"docs/config.md",
 	"docs/deploy/hosts.md#docker-compose",
 	"docs/deploy/hosts.md#systemd",

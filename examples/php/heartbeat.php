@@ -1,6 +1,6 @@
 <?php
 // A worker that renews its lock with heartbeats instead of reading a stream.
-// If the worker hangs or crashes, the lock expires after its TTL.
+// If the worker hangs or crashes, the lock ends shortly before its TTL.
 //
 //   php heartbeat.php KEY [STEPS]
 

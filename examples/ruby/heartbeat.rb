@@ -1,5 +1,5 @@
 # A worker that renews its lock with heartbeats instead of reading a stream.
-# If the worker hangs or crashes, the lock expires after its TTL.
+# If the worker hangs or crashes, the lock ends shortly before its TTL.
 #
 #   ruby heartbeat.rb KEY [STEPS]
 require 'erb'
