@@ -92,6 +92,13 @@ func TestTextsOfTheRestartGuardNameBothCauses(t *testing.T) {
 				}
 			}
 
+			for _, flags := range []string{"-n", "--wait 1s", "--id 1 -n"} {
+				text := c.want(exitUnavailable, "exec --direct "+flags+" k -- true").Stderr.String()
+				if strings.Count(text, "first use") != 1 || !strings.Contains(text, "active for another") {
+					t.Errorf("exec --direct %s printed %q, want the causes once, and the remaining time", flags, text)
+				}
+			}
+
 			for line := range strings.Lines(p.await(503, "", "GET /readyz").Body) {
 				if strings.Contains(line, "recovering") {
 					verify.Contains(t, "a line of /readyz", line, "by itself")

@@ -2,11 +2,15 @@ package sidecar
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/duration"
+	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
@@ -50,6 +54,10 @@ const maxHiddenErrors = 5
 type hiddenErrors struct {
 	mu     sync.Mutex
 	causes []string
+
+	// guardEnds replaces the restart guard's errors. Each has another remaining time, and
+	// repeats the explanation that the command's own error gives.
+	guardEnds time.Time
 }
 
 func (h *hiddenErrors) Enabled(_ context.Context, level slog.Level) bool {
@@ -60,11 +68,28 @@ func (h *hiddenErrors) WithGroup(string) slog.Handler      { return h }
 
 func (h *hiddenErrors) Handle(_ context.Context, record slog.Record) error {
 	for attr := range record.Attrs {
-		if attr.Key == "err" {
+		if attr.Key != "err" {
+			continue
+		}
+
+		err, _ := attr.Value.Any().(error)
+		if guard, ok := errors.AsType[store.RestartGuardError](err); ok && store.IsRecovering(err) {
+			h.extendGuard(record.Time.Add(guard.Left))
+		} else {
 			h.add(attr.Value.String())
 		}
 	}
 	return nil
+}
+
+// extendGuard keeps the latest end, because each server of Redlock has its own.
+func (h *hiddenErrors) extendGuard(ends time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if ends.After(h.guardEnds) {
+		h.guardEnds = ends
+	}
 }
 
 // add records a cause, unless it contains or is part of an earlier one.
@@ -82,5 +107,9 @@ func (h *hiddenErrors) list() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
-	return slices.Clone(h.causes)
+	causes := slices.Clone(h.causes)
+	if left := time.Until(h.guardEnds); left > 0 {
+		causes = append(causes, "the restart guard is active for another "+duration.Format(left))
+	}
+	return causes
 }

@@ -78,6 +78,15 @@ func (m *Monitor) logPingLocked(node diagnosis.NodeHealth) {
 	case node.Err == nil:
 		m.logFor(node).Info("the store grants locks")
 	default:
-		m.logFor(node).Warn("the store grants no locks", "err", m.advise(node.Err.Error(), node.Err))
+		m.logFor(node).Warn("the store grants no locks", "err", advisedError{m.advise(node.Err.Error(), node.Err), node.Err})
 	}
 }
+
+// advisedError adds advice to the text of an error. A log handler can still test the error's reason.
+type advisedError struct {
+	text  string
+	cause error
+}
+
+func (e advisedError) Error() string { return e.text }
+func (e advisedError) Unwrap() error { return e.cause }
