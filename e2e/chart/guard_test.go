@@ -50,7 +50,7 @@ func TestLabelledPodWithoutSidecarIsDenied(t *testing.T) {
 func TestInvalidAnnotationsAreDenied(t *testing.T) {
 	c := installed(t, minimal())
 	for _, tt := range []struct{ annotation, value, want string }{
-		{"tll", "5s", "unknown annotation locksidecar.io/tll; the supported locksidecar.io/ annotations are admin-port, bin, cpu-limit, cpu-request, key-prefix, log-level, max-hold, memory-limit, memory-request, password-file, redis-secret, redis-tls-secret, release-on-exit, resources-profile, shutdown-mode, start-after, store, ttl, volume"},
+		{"tll", "5s", "unknown annotation locksidecar.io/tll; the supported locksidecar.io/ annotations are admin-port, bin, cpu-limit, cpu-request, key-prefix, log-level, max-hold, memory-limit, memory-request, metric-keys, password-file, redis-secret, redis-tls-secret, release-on-exit, resources-profile, shutdown-mode, start-after, store, ttl, volume"},
 		{"ttl", "5", "locksidecar.io/ttl must be a duration of at least 1s"},
 		{"ttl", "900ms", "locksidecar.io/ttl must be a duration of at least 1s"},
 		{"ttl", "25h", "the TTL 25h exceeds the store's maximum of 24h"},

@@ -1,6 +1,7 @@
 package charttest
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -86,6 +87,10 @@ func TestAddressThatStopsEveryPodIsRefused(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"redis: {addresses: [redis]}":                                       "redis.addresses needs a port",
+		"redis: {addresses: [redis.example.com]}":                           "redis.addresses needs a port",
+		"redis: {addresses: [REDIS.EXAMPLE.COM]}":                           "redis.addresses needs a port",
+		"redis: {addresses: [Redis]}":                                       "redis.addresses needs a port",
+		"redis: {addresses: [10.0.0.1]}":                                    "redis.addresses needs a port",
 		"redis: {addresses: ['Redis_1:']}":                                  "redis.addresses needs a port",
 		"redis: {addresses: ['[::1]']}":                                     "redis.addresses needs a port",
 		"redis: {addresses: [redis.$(POD_NAMESPACE).svc]}":                  "redis.addresses needs a port",
@@ -135,4 +140,32 @@ func TestWorkingAddressIsNotReported(t *testing.T) {
 	} {
 		wantWarning(t, text, "")
 	}
+}
+
+func TestPlaceholderIsRendered(t *testing.T) {
+	t.Parallel()
+	for _, placeholder := range []string{"REDIS_ADDRESS", "REDIS-ADDRESS", "CHANGEME", "__redis_address__", "${REDIS_ADDRESS}"} {
+		text := "redis: {addresses: ['" + placeholder + "']}"
+		wantWarning(t, text, "")
+		verify.Equal(t, "the address", env(installed(t, parseValues(t, text)).admittedSidecar(t, pod(t, "")))["REDIS_ADDRS"], placeholder)
+	}
+}
+
+func TestKeyWithoutAValueIsNamed(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{
+		"locks.keyPrefix", "locks.ttl", "locks.maxHold", "locks", "redis.addresses", "redis.mode", "redis.sentinel",
+		"redis.tls", "redis.tls.enabled", "termination", "api", "admin", "probes", "resources", "resources.profile",
+	} {
+		text, err := json.Marshal(minimal().with(path, nil))
+		verify.NoError(t, err)
+		withEachHelm(t, string(text[1:len(text)-1]), func(t *testing.T, _ map[string]string, err error) {
+			verify.Contains(t, "the error", fmt.Sprint(err), path+" has no value")
+		})
+	}
+
+	// The chart does not need these.
+	wantWarning(t, anAddress+"locks: {keyPrefix: null}, extraEnv: {LOCKSIDECAR_KEY_PREFIX: 'shop:'}", "")
+	wantWarning(t, anAddress+"termination: {mode: release, grace: null}", "")
+	wantWarning(t, anAddress+"locks: {metricKeys: null}", "")
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
@@ -71,4 +72,30 @@ func TestFirstValuesOfBothChartsGiveTheSameSafeSidecar(t *testing.T) {
 	settings := env(want.Spec.InitContainers[0])
 	verify.Equal(t, "the restart guard", settings["REDIS_RESTART_GUARD"], "30s")
 	verify.Equal(t, "the key prefix", settings["KEY_PREFIX"], "lock:production:$(POD_NAMESPACE):")
+}
+
+func TestHelmTestOutwaitsTheRestartGuard(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		v             values
+		wait, timeout string
+	}{
+		{minimal(), "90s", ""},
+		{guarded("30s"), "90s", ""},
+		{guarded("2m"), "180s", ""},
+		{guarded("4m"), "300s", ""},
+		{guarded("4m 1s"), "301s", " --timeout 361s"},
+		{guarded("30s").with("extraEnv.LOCKSIDECAR_REDIS_RESTART_GUARD", "20m"), "1260s", " --timeout 1320s"},
+		{ciValues(t)["redlock"], "120s", ""},
+	} {
+		files, err := helm(chartDir, tt.v, kube)
+		verify.NoError(t, err)
+		verify.Contains(t, "the notes", files[notesFile], "helm test locksidecar --namespace lock-system"+tt.timeout+"\n")
+
+		pods := ofType[*corev1.Pod](decodeFiles(t, files))
+		verify.Equal(t, "test pods", len(pods), 2)
+		for _, pod := range pods {
+			verify.Contains(t, "the test's arguments", strings.Join(pod.Spec.Containers[0].Args, " "), " --wait "+tt.wait+" ")
+		}
+	}
 }

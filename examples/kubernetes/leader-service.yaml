@@ -43,6 +43,7 @@ spec:
       labels: {app: primary, locksidecar.io/inject: "true"}
       annotations:
         locksidecar.io/bin: "true" # mounts the locksidecar binary
+        locksidecar.io/metric-keys: leader/primary # the key below, or the standby raises LocksidecarLongWait
     spec:
       serviceAccountName: primary
       securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}

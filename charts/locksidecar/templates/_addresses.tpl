@@ -38,7 +38,9 @@ in the library chart, which the Kustomize component's generator gives a placehol
   {{- $address := regexReplaceAll (include "locksidecar.podVariablePattern" $) . "name" | lower -}}
   {{- $scheme := regexFind `^[-+.a-z0-9]+://` $address | trimSuffix "://" -}}
   {{- $onlyHost := regexMatch `^([-._a-z0-9]+|\[.*\]):?$` $address -}}
-  {{- if and $onlyHost (ne $type "zookeeper") -}}
+  {{- /* A word in capitals or with an underscore is no name of a Service. Tools replace it after rendering. */ -}}
+  {{- $placeholder := regexMatch `^([A-Z][-A-Z0-9]*|[-\w]*_[-\w]*)$` . -}}
+  {{- if and $onlyHost (not $placeholder) (ne $type "zookeeper") -}}
     {{- $mistake = "needs a port in each address, as in HOST:PORT" -}}
   {{- else if and $scheme (not (has $scheme $schemes)) -}}
     {{- $mistake = printf "has an unsupported scheme. Use HOST:PORT, and for TLS set %s.tls.enabled=true" $path -}}

@@ -12,6 +12,19 @@ configMapGenerator:
     literals:
       - LOCKSIDECAR_REDIS_ADDRS=redis:6379
       - LOCKSIDECAR_REDIS_RESTART_GUARD=30s # also the longest TTL
+patches:
+  # The leader's key, or the standby raises LocksidecarLongWait. In the ConfigMap, it would
+  # turn off a part of that alert for every workload.
+  - patch: |
+      apiVersion: apps/v1
+      kind: Deployment
+      metadata: {name: leader}
+      spec:
+        template:
+          spec:
+            initContainers:
+              - name: locksidecar
+                env: [{name: LOCKSIDECAR_METRIC_KEYS, value: leader/shop}]
 images:
   - name: ghcr.io/locksidecar/locksidecar
     newName: locksidecar # the image that you built; see docs/deploy/install.md

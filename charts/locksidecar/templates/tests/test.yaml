@@ -7,6 +7,8 @@ helm template thus has no test pods, which kubectl apply would run and could not
 {{- $_ := set $s.locks.state "enabled" false }}
 {{- $leases := eq $s.store.type "kubernetes" }}
 {{- $key := printf "helm-test/%s/%s" .Release.Namespace .Release.Name }}
+{{- $wait := print (include "locksidecar.testWait" $s) "s" }}
+{{- $url := ternary (list) (include "locksidecar._appEnv" $s | fromYamlArray) (hasKey $s.extraEnv "LOCKSIDECAR_URL") }}
 {{- /* Rename the volumes so that they do not collide with those of the injected sidecar. */}}
 {{- $container := include "locksidecar._container" $s | replace "- {name: locksidecar-" "- {name: test-" | fromYamlArray | first }}
 {{- $volumes := include "locksidecar._volumes" $s | replace "name: locksidecar-" "name: test-" | replace "secretName:" "optional: true, secretName:" }}
@@ -44,8 +46,8 @@ spec:
   {{- end }}
   containers:
     - name: test
-      args: {{ concat $exec (list "--wait" "90s" $key "--" "/locksidecar" "exec" "--direct" "-n" "-E" "0" $key "--" "/locksidecar" "acquired-twice") | toJson }}
-      env: {{ concat (include "locksidecar._appEnv" $s | fromYamlArray) $test.env | toJson }}
+      args: {{ concat $exec (list "--wait" $wait $key "--" "/locksidecar" "exec" "--direct" "-n" "-E" "0" $key "--" "/locksidecar" "acquired-twice") | toJson }}
+      env: {{ concat $url $test.env | toJson }}
       {{- pick $test "image" "imagePullPolicy" "resources" "securityContext" "volumeMounts" | toYaml | nindent 6 }}
     {{- if and (eq $weight 1) $leases }}
     # An uncontended lock needs only some of the permissions. The sidecar checks all of them.
