@@ -58,6 +58,13 @@ func manualWrappers(t *testing.T) map[string]wrapper {
 			files[savedAs.FindAllStringSubmatch(section, -1)[len(files)][1]] = block.code
 		}
 	}
+
+	// The advice for several workers adds an option to the first script.
+	first := wrappers["http-clients.md/Use the HTTP API"]
+	option := findAll(t, httpGuide, "add `(.*?)` to its POST")[0][1]
+	edited := strings.Replace(first.files["with-lock"], "curl ", "curl "+option+" ", 1)
+	wrappers["http-clients.md/Several workers on one sidecar"] = wrapper{map[string]string{"with-lock": edited}, first.call}
+
 	verify.AtLeast(t, "wrappers in the manual", len(wrappers), 6)
 	return wrappers
 }

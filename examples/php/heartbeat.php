@@ -58,6 +58,13 @@ for ($step = 0; $step < $steps; $step++) {
     }
 }
 
-[$status] = call('DELETE', $path, $identity);
+// After a 503, another DELETE reports the outcome of the release.
+for ($try = 0; $try < 60; $try++) {
+    [$status] = call('DELETE', $path, $identity);
+    if ($status !== 503) {
+        break;
+    }
+    usleep(500_000);
+}
 echo $status === 204 ? "done\n" : "lost\n";
 exit($status === 204 ? 0 : 76);

@@ -50,6 +50,12 @@ steps.times do
   exit_with(76, 'lost') unless status == 200
 end
 
-status, = call(:Delete, path, identity)
+# After a 503, another DELETE reports the outcome of the release.
+60.times do
+  status, = call(:Delete, path, identity)
+  break unless status == 503
+
+  sleep 0.5
+end
 exit_with(76, 'lost') unless status == 204
 puts 'done'
