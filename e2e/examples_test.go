@@ -113,6 +113,7 @@ func TestExamples(t *testing.T) {
 		defer s.remove("cronjob.yaml")
 
 		jobs := []string{"report-1", "report-2"} // only one may run the report
+		s.moveTick("nightly-report", time.Now())
 		for _, name := range jobs {
 			s.createJob("nightly-report", name, 1)
 		}

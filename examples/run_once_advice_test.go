@@ -1,6 +1,10 @@
 package examples
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -40,15 +44,12 @@ func TestAdviceToRememberAMessageForLonger(t *testing.T) {
 
 // The first job has succeeded. A second job then uses the same key, and later its own.
 func TestAdviceToGiveEachJobItsOwnKey(t *testing.T) {
-	const cronJob = "examples/shell/cron-job.sh"
-
 	for file, startJob := range map[string]func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process{
 		httpGuide: func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process {
 			return editedOnce(t, "/locks/"+printedKey, "/locks/"+key).start(t, sidecar, []string{"sh"}, "echo runs")
 		},
-		cronJob: func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process {
-			// With a yearly tick, all starts belong to one run.
-			script := strings.NewReplacer(printedKey+" --", key+" --", "0 3 * * *", "0 3 1 1 *").Replace(readFile(t, cronJob))
+		cronJobScript: func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process {
+			script := strings.Replace(punctualCronJob(t), printedKey+" --", key+" --", 1)
 			return start(t, sidecar, writeScript(t, "cron-job.sh", script), "echo", "runs")
 		},
 	} {
@@ -82,4 +83,42 @@ func TestAdviceForALastSuccessWithoutExpiry(t *testing.T) {
 
 	runJob("3")
 	verify.Contains(t, "the last success", sidecar.Must(200, "GET", "/last-success/report", ""), `"id":"3"`)
+}
+
+func TestAdviceToCheckAnIDFromJSON(t *testing.T) {
+	t.Parallel()
+	check := findAll(t, httpGuide, "as in `(id=.*?)`")[0][1]
+	for message, want := range map[string]string{`{"id": "order-42"}`: "order-42\n", `{"id": 0}`: "0\n", `{}`: "", `{"id": null}`: ""} {
+		path := filepath.Join(t.TempDir(), "message.json")
+		verify.NoError(t, os.WriteFile(path, []byte(message), 0o600))
+
+		script := start(t, new(sidecartest.Process), "sh", "-c", strings.Replace(check, "message.json", shellQuote(path), 1)+`; echo "$id"`)
+		verify.Equal(t, "the script fails for "+message, script.WaitExit() != 0, want == "")
+		verify.Equal(t, "the ID of "+message, script.Stdout.String(), want)
+	}
+}
+
+// The reader makes the scheduler start the job every hour, and leaves --cron as it is.
+func TestExamplesOfCronFailInsteadOfSkippingInSilence(t *testing.T) {
+	expression := regexp.MustCompile(`CRON_TZ=UTC [^'"]*`)
+	tick := time.Now().UTC().Add(-time.Hour)
+	daily := fmt.Sprintf("CRON_TZ=UTC %d %d * * *", tick.Minute(), tick.Hour())
+
+	examples := [][]string{manifestScripts(t)["kubernetes/cronjob.yaml"].wrapper}
+	for _, file := range []string{cronJobScript, "docs/commands.md", execPage, runningOncePage, jobsGuide} {
+		for _, match := range findAll(t, file, `(?s)(locksidecar exec (?:--direct )?--cron '.*? --) `) {
+			command := strings.NewReplacer("--direct ", "", "\\\n", "").Replace(match[1])
+			examples = append(examples, []string{"sh", "-c", command + ` "$@"`, "job"})
+		}
+	}
+
+	for _, words := range examples {
+		for i := range words {
+			words[i] = expression.ReplaceAllString(words[i], daily)
+		}
+		job := printedScript{wrapper: words, options: []string{"-c"}, code: "echo runs"}
+		sidecar := sidecartest.Start(t)
+		job.start(t, sidecar, []string{"sh"}).WantExit(0, "runs")
+		job.start(t, sidecar, []string{"sh"}).WantExit(exitLateSkip, "--max-delay")
+	}
 }

@@ -1,0 +1,29 @@
+# Checks every hour that the job of cronjob.yaml has succeeded. If it has not, or if the
+# check cannot run, this Job fails, so alert on failed Jobs. It also fails until the first success.
+#
+# Apply it in the job's namespace, with the job's key, --cron and locksidecar.io/ annotations.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: nightly-report-monitor
+spec:
+  schedule: "30 * * * *"
+  jobTemplate:
+    spec:
+      backoffLimit: 0
+      activeDeadlineSeconds: 600 # a pod that cannot start is a failure too
+      ttlSecondsAfterFinished: 4500 # a failed Job and its alert last until the next check has ended
+      template:
+        metadata:
+          labels: {app: nightly-report-monitor, locksidecar.io/inject: "true"}
+          annotations:
+            locksidecar.io/bin: "true" # mounts the locksidecar binary
+        spec:
+          restartPolicy: Never
+          securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+          containers:
+            - name: app
+              image: curlimages/curl:8.17.0 # any image will do
+              # --grace is the longest time from a tick to the end of its run, including retries.
+              command: [/opt/locksidecar/locksidecar, status, nightly-report, --cron, "CRON_TZ=UTC 0 3 * * *", --grace, 2h]
+              securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
