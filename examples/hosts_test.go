@@ -7,6 +7,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 const hostsPage = "docs/deploy/hosts.md"
@@ -16,10 +17,7 @@ func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
 	t.Parallel()
 	const unit = "examples/systemd/locksidecar.service"
 
-	var words []string
-	for _, setting := range findAll(t, hostsPage, `echo (\S+) \| sudo tee (?:-a )?/etc/locksidecar.env`) {
-		words = append(words, setting[1])
-	}
+	words := strings.Fields(findAll(t, hostsPage, `(?s)sudo tee /etc/locksidecar.env <<END\n(.*?)\nEND\n`)[0][1])
 	for _, setting := range findAll(t, unit, `(?m)^Environment=(.*)`) {
 		words = append(words, setting[1])
 	}
@@ -34,6 +32,17 @@ func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
 	first.WantExit(0)
 
 	serveCommand(t, command).Must(200, "GET", "/locks/report", "")
+}
+
+// Two hosts, one set up from each page, must share their locks.
+func TestHostsHaveTheSettingsOfTheRedisPage(t *testing.T) {
+	for _, name := range []string{"LOCKSIDECAR_KEY_PREFIX", "LOCKSIDECAR_REDIS_RESTART_GUARD"} {
+		want := findAll(t, "docs/deploy/stores/redis.md", "\\| `"+name+"` \\| `[\\w.]+` \\| `(.*?)`")[0][1]
+		verify.Equal(t, name, findAll(t, hostsPage, "(?m)^"+name+`=(\S+)`)[0][1], want)
+	}
+
+	leaderKey := findAll(t, hostsPage, `ExecStart=.* (\S+) -- `)[0][1]
+	verify.Equal(t, "the metric keys", findAll(t, hostsPage, `(?m)^LOCKSIDECAR_METRIC_KEYS=(\S+)`)[0][1], leaderKey)
 }
 
 func TestRebootPermitOutlastsSidecar(t *testing.T) {
