@@ -2,7 +2,7 @@ import io.github.locksidecar.LockClient;
 
 /** Leader election: one replica works, and the others wait until it exits or loses the lock. */
 public final class Leader {
-  /** Usage: java -cp locksidecar-0.9.11.jar Leader.java KEY. */
+  /** Usage: java -cp locksidecar-0.9.12.jar Leader.java KEY. */
   public static void main(String[] args) throws InterruptedException {
     new LockClient().lead(args[0], lock -> {
       System.out.println("leading " + lock.fencingToken());
