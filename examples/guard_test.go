@@ -116,6 +116,8 @@ func startGuardedRedis(t *testing.T) string {
 		return redis.call('SET', KEYS[1], run_id .. ' 30000 1')`
 
 	server := redistest.Start(t)
-	server.Do("EVAL", markAsOld, 1, "lock:#guard")
+	for _, prefix := range []string{"lock:", "lock:production:"} {
+		server.Do("EVAL", markAsOld, 1, prefix+"#guard")
+	}
 	return server.Addr()
 }
