@@ -42,7 +42,7 @@ func TestHostsHaveTheSettingsOfTheRedisPage(t *testing.T) {
 	}
 
 	leaderKey := findAll(t, hostsPage, `ExecStart=.* (\S+) -- `)[0][1]
-	verify.Equal(t, "the metric keys", findAll(t, hostsPage, `(?m)^LOCKSIDECAR_METRIC_KEYS=(\S+)`)[0][1], leaderKey)
+	verify.Equal(t, "the metric keys", findAll(t, hostsPage, `LOCKSIDECAR_METRIC_KEYS=([\w/]+)`)[0][1], leaderKey)
 }
 
 func TestRebootPermitOutlastsSidecar(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -62,19 +61,14 @@ func TestWrappersOutlastAStallAtTheRelease(t *testing.T) {
 			redis := redistest.Start(t)
 			sidecar := startOnRedis(t, redis)
 
-			ownSidecar := slices.Contains(composeFiles, name)
 			nextLock := make(chan string, 1)
 			proxy := stallAtRelease(t, sidecar, redis, func(path string) {
-				if !ownSidecar {
-					sidecar.Call("POST", path+"?wait=30s")
-					nextLock <- path
-				}
+				sidecar.Call("POST", path+"?wait=30s")
+				nextLock <- path
 			})
 
 			w.start(t, proxy, []string{"sh"}, "echo worked").WantExit(0, "worked")
-			if !ownSidecar {
-				sidecar.Must(200, "GET", <-nextLock, "")
-			}
+			sidecar.Must(200, "GET", <-nextLock, "")
 		})
 	}
 }

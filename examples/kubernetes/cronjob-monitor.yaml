@@ -1,7 +1,7 @@
 # Checks every hour that the job of cronjob.yaml has succeeded. If it has not, or if the
 # check cannot run, this Job fails, so alert on failed Jobs. It also fails until the first success.
 #
-# Apply it in the job's namespace, with the job's key, --cron and locksidecar.io/ annotations.
+# Apply it in the job's namespace, with the job's key, --cron, service account and locksidecar.io/ annotations.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -24,6 +24,6 @@ spec:
           containers:
             - name: app
               image: curlimages/curl:8.17.0 # any image will do
-              # --grace is the longest time from a tick to the end of its run, including retries.
+              # The run must have succeeded within --grace of its tick. Allow for a late start and a retry.
               command: [/opt/locksidecar/locksidecar, status, nightly-report, --cron, "CRON_TZ=UTC 0 3 * * *", --grace, 2h]
               securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

@@ -18,6 +18,7 @@ kubectl create job "break-$now" --from="cronjob/$cronjob" --dry-run=client -o ya
 	kubectl patch --local -f - -o yaml --type json --patch "
 - {op: remove, path: /metadata/ownerReferences}
 - {op: add, path: /spec/backoffLimit, value: 0}
+- {op: add, path: /spec/activeDeadlineSeconds, value: 110}
 - {op: add, path: /spec/ttlSecondsAfterFinished, value: 600}
 - {op: add, path: /spec/template/spec/containers/0/command, value: [/opt/locksidecar/locksidecar]}
 - {op: add, path: /spec/template/spec/containers/0/args, value: [break, --id, '$tick', --yes, --, '$key']}" |

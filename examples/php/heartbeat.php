@@ -58,7 +58,7 @@ for ($step = 0; $step < $steps; $step++) {
     }
 }
 
-// After a 503, another DELETE reports the outcome of the release.
+// A 503 means that the store has not confirmed the release yet.
 for ($try = 0; $try < 60; $try++) {
     [$status] = call('DELETE', $path, $identity);
     if ($status !== 503) {

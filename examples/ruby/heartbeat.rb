@@ -50,7 +50,7 @@ steps.times do
   exit_with(76, 'lost') unless status == 200
 end
 
-# After a 503, another DELETE reports the outcome of the release.
+# A 503 means that the store has not confirmed the release yet.
 60.times do
   status, = call(:Delete, path, identity)
   break unless status == 503
