@@ -1,6 +1,9 @@
 import io.github.locksidecar.LockClient;
 
-/** Leader election: one replica works, and the others wait until it exits or loses the lock. */
+/**
+ * Leader election: one replica works, and the others wait until it exits or loses the lock.
+ * List the key in the sidecar's LOCKSIDECAR_METRIC_KEYS, or a standby raises an alert.
+ */
 public final class Leader {
   /** Usage: java -cp locksidecar-0.9.12.jar Leader.java KEY. */
   public static void main(String[] args) throws InterruptedException {

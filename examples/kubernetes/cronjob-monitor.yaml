@@ -2,6 +2,7 @@
 # check cannot run, this Job fails, so alert on failed Jobs. It also fails until the first success.
 #
 # Apply it in the job's namespace, with the job's key, --cron, service account and locksidecar.io/ annotations.
+# If the job has --id, use --succeeded-within, such as 26h, in place of --cron and --grace.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

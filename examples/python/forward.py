@@ -3,6 +3,8 @@
 
 Usage: forward.py HOST PORT
 
+List KEY in the sidecar's LOCKSIDECAR_METRIC_KEYS, or a standby raises an alert.
+
 HOST is the address at which the other replicas reach this one, such as the pod IP.
 """
 

@@ -115,7 +115,7 @@ tests:
           - exp_labels: {severity: warning, instance: stuck}
             exp_annotations:
               summary: Clients of stuck have waited for a lock for five minutes
-              description: &wait Run locksidecar ls there to find the key, and then locksidecar status KEY. If the waiter is the standby of a leader election, list its key in that pod's annotation locksidecar.io/metric-keys, or without the injector in LOCKSIDECAR_METRIC_KEYS.
+              description: &wait Run locksidecar ls there to find the key, and then locksidecar status KEY. If the waiter is the standby of a leader election, list its key in the pod template's annotation locksidecar.io/metric-keys, or without the injector in LOCKSIDECAR_METRIC_KEYS.
               runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlongwait
           - exp_labels: {severity: warning, instance: retrying}
             exp_annotations:

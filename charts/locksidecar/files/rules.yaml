@@ -73,7 +73,7 @@ groups:
           severity: warning
         annotations:
           summary: "Clients of {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} have waited for a lock for five minutes"
-          description: Run locksidecar ls there to find the key, and then locksidecar status KEY. If the waiter is the standby of a leader election, list its key in that pod's annotation locksidecar.io/metric-keys, or without the injector in LOCKSIDECAR_METRIC_KEYS.
+          description: Run locksidecar ls there to find the key, and then locksidecar status KEY. If the waiter is the standby of a leader election, list its key in the pod template's annotation locksidecar.io/metric-keys, or without the injector in LOCKSIDECAR_METRIC_KEYS.
           runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlongwait
       - alert: LocksidecarRenewalLate
         expr: max by (namespace, pod, instance) (locksidecar_locks_at_risk) > 0
