@@ -165,3 +165,35 @@ func TestExtraEnvKeepsTheSettingsOfTheLibraryChart(t *testing.T) {
 		wantSettingsOfAppending(t, libraryPod(t, withReferences().withExtraEnv(extraEnv)).Spec.InitContainers[0], plain, extraEnv)
 	}
 }
+
+// Tools such as sed and envsubst replace placeholders in the rendered text.
+func TestLibraryChartQuotesValues(t *testing.T) {
+	t.Parallel()
+	for _, placeholder := range []string{"PLACEHOLDER", "${PLACEHOLDER}", "<PLACEHOLDER>", strings.Repeat("a long ", 20) + "PLACEHOLDER"} {
+		files, err := helm("testdata/app", values{}.
+			with("locksidecar.locks.metricKeys", []any{placeholder}).
+			with("locksidecar.extraEnv.LOCKSIDECAR_KEY_PREFIX", "PLACEHOLDER_OF_PREFIX").
+			with("locksidecar.extraEnv.LOCKSIDECAR_MAX_HELD", placeholder), kube)
+		verify.NoError(t, err)
+
+		for _, value := range []string{"lock:production:", "2000", "true", "a #b", ""} {
+			manifest := strings.NewReplacer("PLACEHOLDER_OF_PREFIX", value, placeholder, value).Replace(files["app/templates/pod.yaml"])
+			settings := env(decode(t, manifest)[0].(*corev1.Pod).Spec.InitContainers[0])
+			for _, name := range []string{"METRIC_KEYS", "KEY_PREFIX", "MAX_HELD"} {
+				verify.Equal(t, name+" in place of "+placeholder, settings[name], value)
+			}
+		}
+	}
+}
+
+func TestLibraryChartQuotesTheSecretOfAVariable(t *testing.T) {
+	t.Parallel()
+	postgres := map[string]any{"existingSecret": "placeholder", "listenURLKey": "placeholder"}
+	files, err := helm("testdata/app", values{}.with("locksidecar.redis.addresses", []any{}).
+		with("locksidecar.store.type", "postgres").with("locksidecar.store.postgres", postgres), kube)
+	verify.NoError(t, err)
+
+	pod := decode(t, strings.ReplaceAll(files["app/templates/pod.yaml"], "placeholder", "2000"))[0].(*corev1.Pod)
+	variables := pod.Spec.InitContainers[0].Env
+	verify.Equal(t, "the Secret's key", variables[len(variables)-1].ValueFrom.SecretKeyRef.Key, "2000")
+}

@@ -5,6 +5,9 @@ Server-side apply refuses a name that stands twice, so extraEnv replaces the cha
 However, Kubernetes expands $(NAME) to the preceding definition, so a value such as
 $(LOCKSIDECAR_KEY_PREFIX)shop: needs the chart's. If that variable was removed, locks would
 move. It therefore stays in its place as CHART_NAME, and the references to it are rewritten.
+
+A client-side patch from two entries to one deletes both (kubernetes/kubernetes#58477), so the
+upgrade from 0.9.11 has a step in docs/operate/upgrading.md. e2e/upgrade tests such changes.
 */}}
 {{- define "locksidecar._env" -}}
 {{- $variables := include "locksidecar._chartEnv" . | fromYamlArray -}}
@@ -34,7 +37,17 @@ move. It therefore stays in its place as CHART_NAME, and the references to it ar
   {{- $env = append $env (dict "name" $name "value" (include "locksidecar._rewriteReferences" (list $value $renamed))) -}}
   {{- $_ := unset $renamed (printf "$(%s)" $name) -}}
 {{- end -}}
-{{- toYaml $env -}}
+
+{{- /* toYaml would omit quotes, and toJson escapes < and >. Both break a placeholder that is replaced after rendering. */ -}}
+{{- $lines := list -}}
+{{- range $variable := $env -}}
+  {{- $fields := list (print "name: " (ternary (quote .name) .name (hasKey $.extraEnv .name))) -}}
+  {{- range $field, $value := omit . "name" -}}
+    {{- $fields = append $fields (print $field ": " (ternary (quote $value) (toRawJson $value) (kindIs "string" $value))) -}}
+  {{- end -}}
+  {{- $lines = append $lines (printf "- {%s}" (join ", " $fields)) -}}
+{{- end -}}
+{{- join "\n" $lines -}}
 {{- end }}
 
 {{/*
