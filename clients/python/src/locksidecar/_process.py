@@ -22,6 +22,8 @@ class Process:
         self.idle_threads: list[queue.SimpleQueue[Any]] = []
         """The inbox of each thread that has no job."""
 
+        self.warned_of_blocking = False
+
         self.exiting = False
         self.runs: set[threading.Event] = set()
         """An event for the end of each scheduled run that the interpreter's exit waits for."""
