@@ -122,3 +122,19 @@ func TestExamplesOfCronFailInsteadOfSkippingInSilence(t *testing.T) {
 		job.start(t, sidecar, []string{"sh"}).WantExit(exitLateSkip, "--max-delay")
 	}
 }
+
+// The job starts hours after its tick, as a retry does. The schedule's zone is not UTC.
+func TestAdviceToTakeTheDateFromTheTick(t *testing.T) {
+	t.Parallel()
+	variable := findAll(t, "docs/expressions.md", "`(\\w+)` gives the tick in UTC")[0][1]
+	for _, page := range []string{"docs/expressions.md", "docs/guides/container.md"} {
+		for _, advice := range findAll(t, page, `check \[?the .*? in the job`) {
+			verify.Contains(t, "the advice in "+page, advice[0], "tick's")
+		}
+	}
+
+	tick := time.Now().UTC().Add(-20 * time.Hour).Truncate(time.Hour)
+	cron := fmt.Sprintf("CRON_TZ=Asia/Tokyo 0 %d * * *", tick.Add(9*time.Hour).Hour())
+	job := start(t, sidecartest.Start(t), sidecartest.Binary(t), "exec", "--cron", cron, "billing", "--", "printenv", variable)
+	verify.Equal(t, "the job's output", job.WantExit(0).Stdout.String(), tick.Format(time.RFC3339)+"\n")
+}

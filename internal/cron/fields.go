@@ -83,9 +83,13 @@ func (f field) explain(item string) error {
 	return fmt.Errorf("%s %q: %w", f.name, item, f.cause(item))
 }
 
+// tickAdvice follows the advice to check a date in the job. A retry or a late run can start on a
+// later day. A job that asks the clock then does nothing, and that counts as a success.
+const tickAdvice = " (LOCK_RUN_ID gives the tick in UTC; do not ask the clock)"
+
 func (f field) cause(item string) error {
 	if quartzDay.MatchString(item) {
-		return errors.New("the characters L, W and # are not supported; schedule every possible day, and check the date in the job")
+		return errors.New("the characters L, W and # are not supported; schedule every possible day, and check the tick's date in the job" + tickAdvice)
 	}
 
 	values, stepText, hasStep := strings.Cut(item, "/")

@@ -85,3 +85,10 @@ func TestRefusalNamesTheFieldAndTheCause(t *testing.T) {
 		wantRefusal(t, expression, want)
 	}
 }
+
+// A job that asks the clock does nothing if it is retried after midnight, and that is a success.
+func TestAdviceToCheckTheDateNamesTheTick(t *testing.T) {
+	for _, expression := range []string{"0 0 L * *", "0 20 4 1-7 * MON", "0 20 4 * * ? 2030"} {
+		wantRefusal(t, expression, "LOCK_RUN_ID gives the tick in UTC")
+	}
+}

@@ -52,9 +52,10 @@ func withoutSeconds(fields []string) (string, error) {
 	mayBeQuartz := day == "?" || hasYear
 	switch {
 	case hasYear && fields[6] != "*":
-		return "", fmt.Errorf("year %q is not supported; remove it, and check the year in the job", fields[6])
+		return "", fmt.Errorf("year %q is not supported; remove it, and check the tick's year in the job%s", fields[6], tickAdvice)
 	case !isWildcard(day) && !isWildcard(weekday):
-		return "", errors.New("schedulers disagree on whether both the day of the month and the day of the week must match; keep one, and check the other in the job")
+		return "", errors.New("schedulers disagree on whether both the day of the month and the day of the week must match; " +
+			"keep one, and check the tick's date in the job" + tickAdvice)
 	case strings.Contains(weekday, "/") || mayBeQuartz && strings.ContainsAny(weekday, "01234567"):
 		return "", errors.New("day of the week 1 is Monday in Spring, but Sunday in Quartz; write names without a step, such as MON-FRI")
 	}
