@@ -104,3 +104,16 @@ func TestWorkersOutlastAStallAtTheRelease(t *testing.T) {
 		manifestScripts(t)["kubernetes/curl.yaml"].withWork(t, exitInSecondTurn).start(t, proxy, []string{"sh"}).WantExit(3)
 	})
 }
+
+// The guarantees state this exception, and the texts about a release link to it.
+func TestLossBeforeAFailedReleaseIsNotReported(t *testing.T) {
+	t.Parallel()
+	findAll(t, "docs/guarantees.md", `A loss is reported.*fails the first release`)
+	findAll(t, "docs/api.md", `\| 204 \|.*guarantees.md#promises`)
+	findAll(t, httpGuide, `It fails if the command fails.*guarantees.md#promises`)
+
+	redis := redistest.Start(t)
+	proxy := stallAtRelease(t, startOnRedis(t, redis), redis, func(string) {})
+	flush := "redis-cli -u redis://" + redis.Addr() + " FLUSHALL"
+	manualWrappers(t)["http-clients.md/Use the HTTP API"].start(t, proxy, []string{"sh"}, flush).WantExit(0)
+}

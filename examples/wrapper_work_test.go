@@ -25,10 +25,10 @@ func forEachWrapper(t *testing.T, wrappers map[string]wrapper, name string, test
 }
 
 // start calls the wrapper with the line "data" as its input. The environment has two of the
-// variables that a response of the sidecar would set.
+// variables that a response of the sidecar would set, and two with common names.
 func (w wrapper) start(t *testing.T, sidecar *sidecartest.Process, shell []string, work string) *sidecartest.Process {
 	t.Helper()
-	script := printedScript{options: []string{"-c"}, code: "export key=a owner=b\n" + w.asScript(t, shell), placeholder: snippetWork}
+	script := printedScript{options: []string{"-c"}, code: "export key=a owner=b token=c message=d\n" + w.asScript(t, shell), placeholder: snippetWork}
 	return script.withWork(t, work).start(t, sidecar, []string{"sh"})
 }
 
@@ -51,7 +51,7 @@ func TestWrappersWithRealWork(t *testing.T) {
 		"lost lock":       {work: `curl -fsS -X DELETE "$LOCKSIDECAR_URL/locks?all=true"`, exitCode: failure},
 		"input":           {work: "sed s/data/received/", output: "received"},
 		"arguments":       {command: "%s 'a  b' '*' ''", work: `echo "[$1][$2][${3-unset}]"`, output: "[a  b][*][]"},
-		"environment":     {work: `echo "[$key$owner]"`, output: "[ab]"},
+		"environment":     {work: `echo "[$key$owner$token$message]"`, output: "[abcd]"},
 	} {
 		forEachWrapper(t, wrappers, name, func(t *testing.T, w wrapper, shell []string) {
 			sidecar := sidecartest.Start(t)
