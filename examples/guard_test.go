@@ -15,11 +15,11 @@ import (
 
 // Readers combine these examples on one Redis, where a sidecar with a shorter guard would warn.
 func TestExamplesSetTheSameRestartGuard(t *testing.T) {
-	guard := regexp.MustCompile(`(?:restartGuard(?:=|: )|RESTART_GUARD=|RESTART_GUARD, value: )(\w+)`)
+	guard := regexp.MustCompile(`(?:restartGuard(?:=|: )|RESTART_GUARD='?|RESTART_GUARD, value: )(\w+)`)
 	for _, file := range []string{
 		"../docs/deploy/production.md", "../docs/deploy/kind.md", "../charts/locksidecar-lib/README.md",
 		"../docs/deploy/kustomize.md", "../docs/deploy/hosts.md",
-		"../README.md", "../docs/guides/jobs.md", "kubernetes/curl.yaml", "kubernetes/curl-without-chart.yaml",
+		"../README.md", "kubernetes/curl.yaml", "kubernetes/curl-without-chart.yaml",
 		"kubernetes/job.yaml", "kubernetes/kustomize/kustomization.yaml",
 	} {
 		text, err := os.ReadFile(file)

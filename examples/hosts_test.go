@@ -17,7 +17,7 @@ func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
 	t.Parallel()
 	const unit = "examples/systemd/locksidecar.service"
 
-	words := strings.Fields(findAll(t, hostsPage, `(?s)sudo tee /etc/locksidecar.env <<END\n(.*?)\nEND\n`)[0][1])
+	words := strings.Fields(findAll(t, hostsPage, `(?s)/etc/locksidecar.env[^\n]*END'?\n(.*?)\nEND\n`)[0][1])
 	for _, setting := range findAll(t, unit, `(?m)^Environment=(.*)`) {
 		words = append(words, setting[1])
 	}
@@ -38,11 +38,11 @@ func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
 func TestHostsHaveTheSettingsOfTheRedisPage(t *testing.T) {
 	for _, name := range []string{"LOCKSIDECAR_KEY_PREFIX", "LOCKSIDECAR_REDIS_RESTART_GUARD"} {
 		want := findAll(t, "docs/deploy/stores/redis.md", "\\| `"+name+"` \\| `[\\w.]+` \\| `(.*?)`")[0][1]
-		verify.Equal(t, name, findAll(t, hostsPage, "(?m)^"+name+`=(\S+)`)[0][1], want)
+		verify.Equal(t, name, findAll(t, hostsPage, "(?m)^"+name+`='(\S+)'`)[0][1], want)
 	}
 
 	leaderKey := findAll(t, hostsPage, `ExecStart=.* (\S+) -- `)[0][1]
-	verify.Equal(t, "the metric keys", findAll(t, hostsPage, `LOCKSIDECAR_METRIC_KEYS=([\w/]+)`)[0][1], leaderKey)
+	verify.Equal(t, "the metric keys", findAll(t, hostsPage, `LOCKSIDECAR_METRIC_KEYS='([\w/]+)'`)[0][1], leaderKey)
 }
 
 func TestRebootPermitOutlastsSidecar(t *testing.T) {
