@@ -47,6 +47,12 @@ func TestCronJobProcedures(t *testing.T) {
 		t.Fatalf("the Job's log names no tick:\n%s", log)
 	}
 
+	// A mistyped tick has no done record, like one whose rerun has failed.
+	advice := o.failToRerun(rerun)
+	name := strings.Fields(advice)[3]
+	o.run(advice)
+	o.awaitJobLog(name, "Failed") // the real tick is still done, and the start is late
+
 	// The second round meets the Jobs of the first.
 	for round := range 2 {
 		out := o.run(strings.Replace(rerun, "2027-01-08T03:00:00Z", tickInLog[1], 1))
@@ -59,6 +65,37 @@ func TestCronJobProcedures(t *testing.T) {
 
 	// A start whose schedule differs from --cron looks like this one.
 	verify.Contains(t, "the late Job's log", o.runJob("nightly-report", "late", "Failed"), "--max-delay")
+}
+
+// failToRerun runs run-again.sh for a tick without a done record, and returns the command that it advises.
+func (o operator) failToRerun(script string) string {
+	o.Helper()
+	out, err := o.try(script)
+	ended := time.Now()
+	if err == nil || !strings.Contains(out, "no done record") || strings.Contains(out, "settings") {
+		o.Fatalf("got the error %v, want a failure that names the done record, and not the settings:\n%s", err, out)
+	}
+
+	jobs, err := o.client.BatchV1().Jobs(o.namespace).List(o.ctx(), metav1.ListOptions{})
+	verify.NoError(o.T, err)
+	var failed time.Time
+	for _, job := range jobs.Items {
+		if strings.HasPrefix(job.Name, "rerun-") {
+			o.Errorf("the script created %s, want no rerun", job.Name)
+		}
+		if conditions := job.Status.Conditions; strings.HasPrefix(job.Name, "break-") && len(conditions) > 0 {
+			failed = conditions[len(conditions)-1].LastTransitionTime.Time
+		}
+	}
+	if delay := ended.Sub(failed); delay > 30*time.Second {
+		o.Errorf("the script ended %s after its Job, want seconds", delay)
+	}
+
+	advice := regexp.MustCompile(`kubectl create job rerun.*`).FindString(out)
+	if advice == "" {
+		o.Fatalf("the script names no command for a rerun:\n%s", out)
+	}
+	return advice
 }
 
 // moveTick changes a CronJob's --cron to the given time of each day. It suspends the CronJob, so
