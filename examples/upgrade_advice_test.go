@@ -2,6 +2,7 @@ package examples
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -65,4 +66,19 @@ func TestManifestsHaveWhatTheUpgradeStepNames(t *testing.T) {
 	for _, name := range []string{"deployment", "kustomize/deployment", "statefulset", "without-chart", "leader-service"} {
 		findAll(t, "examples/kubernetes/"+name+".yaml", `(?s)exec, --signal-command-only, .*- -ec\n.*\n +exec \w`)
 	}
+}
+
+// Without the token, the repetition releases the lock of the next worker on that sidecar.
+func TestAdviceToRepeatADelete(t *testing.T) {
+	t.Parallel()
+	parameter := findAll(t, upgradePage, "\\[Repeat a DELETE\\][^|]*?`(\\w+)`")[0][1]
+	sidecar := sidecartest.Start(t)
+
+	token := regexp.MustCompile(`"fencing_token":(\d+)`).FindStringSubmatch(sidecar.Must(201, "POST", "/locks/report", ""))[1]
+	release := "/locks/report?" + parameter + "=" + token
+	sidecar.Must(204, "DELETE", release, "")
+
+	sidecar.Must(201, "POST", "/locks/report", "")
+	sidecar.Do("DELETE", release, "")
+	sidecar.Must(200, "GET", "/locks/report", "")
 }

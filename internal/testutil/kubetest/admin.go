@@ -3,6 +3,7 @@ package kubetest
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -75,4 +76,13 @@ func (s *Server) newRequest(ctx context.Context, method, path string, in any) (*
 		request.Header.Set("Content-Type", "application/merge-patch+json")
 	}
 	return request, nil
+}
+
+// Kubeconfig returns the administrator's configuration for kubectl and Helm.
+func (s *Server) Kubeconfig(namespace string) string {
+	return fmt.Sprintf(`current-context: test
+contexts: [{name: test, context: {cluster: test, user: admin, namespace: %q}}]
+clusters: [{name: test, cluster: {server: %q, certificate-authority-data: %q}}]
+users: [{name: admin, user: {token: %q}}]
+`, namespace, s.URL, base64.StdEncoding.EncodeToString(s.ca.CertPEM), s.adminToken)
 }
