@@ -1,11 +1,20 @@
 # Builds the image from source. make image builds the same image from a locally
 # compiled binary (release/oci), without pulling a base image.
 #
-# Before you raise the Go version, read docs/development.md#go-version: a newer Go can stop
-# applications that set GODEBUG.
+# Releases do not use Go 1.27, because exec and the hook of release-on-exit inherit the
+# application's GODEBUG. A binary from Go 1.27 dies before main if that has a removed value, such
+# as tlskyber=0. Kubernetes kills a container whose hook has failed.
+#
+# Go 1.26 gets no more fixes once Go 1.28 is out (https://go.dev/doc/devel/release#policy). Before
+# the next release after that, choose a supported version, and list the GODEBUG settings that it
+# has removed (https://go.dev/doc/godebug#history). Then decide how to protect the applications
+# that set them: keep their GODEBUG away from our binary, or tell their owners in
+# docs/operate/upgrading.md to remove those values first. The second way is an exception to the
+# promise in docs/compatibility.md#between-releases.
 #
 # The GitHub workflow reads its Go version from the next line. It names no patch release, so that
-# each build gets the newest security fixes.
+# each build gets the newest security fixes. The tested versions in
+# docs/compatibility.md#go can be older.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

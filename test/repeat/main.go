@@ -1,7 +1,12 @@
 // Repeat finds flaky tests. It runs the tests of some packages many times beside a CPU load, and
 // lists each failure with its rate. Run it with make test-repeat, where PACKAGES lists
 // directories, and -p in FLAGS is the number of runs at a time. The load is one busy loop per
-// core, and the output of each failure is kept in bin/repeat-logs.
+// core, and the output of each failure is kept in bin/repeat-logs. By default, it runs the tests
+// of make test-short 50 times:
+//
+//	make test-repeat
+//	make test-repeat RUNS=1500 PACKAGES=internal/locker FLAGS='-run=Stalled'
+//	make test-repeat RUNS=5 PACKAGES=cmd/locksidecar FLAGS='-race -p=1 -parallel=6'
 //
 // Unlike go test -count, it gives each run a process and an order of its own. A crash therefore
 // counts as one failure, and runs that mostly wait can overlap.

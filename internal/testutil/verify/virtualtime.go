@@ -19,7 +19,7 @@ var RaceDetector = func() bool {
 // Under the race detector, the bubble gets one core, and the test must not be parallel. The timers
 // of a bubble share one race context, so two that fire at once crash the detector
 // (https://go.dev/issue/78156). One core hides interleavings, so make test RACE=1 also runs these
-// tests without the detector.
+// tests without the detector. For the same reason, repeat a flaky one without -race.
 func InVirtualTime(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	if RaceDetector {

@@ -2,7 +2,10 @@
 Returns .values with a complete .store, in which only the selected store has settings.
 Those of etcd and ZooKeeper are in .redis, and .connectionPath says where the user sets them.
 .namespace is the release's. The defaults are repeated here, because helm upgrade
---reuse-values ignores keys that are new in values.yaml.
+--reuse-values ignores keys that are new in values.yaml. Every template must likewise work without
+any value that was added after 0.1.0.
+
+Leases per namespace are safer than the default, but a new default would move live locks in an upgrade.
 */}}
 {{- define "locksidecar._withStore" -}}
 {{- $store := mergeOverwrite (dict
