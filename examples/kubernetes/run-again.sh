@@ -25,9 +25,9 @@ kubectl create job "break-$now" --from="cronjob/$cronjob" --dry-run=client -o ya
 - {op: add, path: /spec/template/spec/containers/0/args, value: [break, --id, '$tick', --yes, --, '$key']}" |
 	kubectl create -f -
 
-# kubectl wait cannot wait for one of two conditions.
+# kubectl wait cannot wait for one of two conditions. The Job continues through an error of kubectl.
 for _ in $(seq 120); do
-	conditions=$(kubectl get "$break" -o jsonpath='{.status.conditions[?(@.status=="True")].type}')
+	conditions=$(kubectl get "$break" -o jsonpath='{.status.conditions[?(@.status=="True")].type}') || true
 	case $conditions in
 	*Complete*) exec kubectl create job "rerun-$now" --from="cronjob/$cronjob" ;;
 	*Fail*) break ;;
@@ -40,6 +40,7 @@ kubectl logs "$break" | sed "/the store's settings are not/,\$d" >&2
 cat >&2 <<END
 $break has not succeeded, so no rerun was started.
 There may be no done record for the key $2 and the tick $tick, so check both.
+If the store may be down, see: kubectl logs $break --container locksidecar
 A run that has failed, or is still running, has no done record. After a failure, run:
   kubectl create job rerun-$now --from=cronjob/$cronjob
 END
