@@ -25,6 +25,9 @@ func TestUpgrades(t *testing.T) {
 			if name != "none" && !tool.serverSide { // server-side apply could not install a name twice
 				run("printed steps", printedSteps)
 				run("without the steps", withoutTheSteps)
+				if tool.helm != "" {
+					run("steps after a failure", stepsAfterAFailure)
+				}
 			}
 		}
 	}
@@ -153,6 +156,25 @@ func printedSteps(t *testing.T, c cluster, tool deployTool, extraEnv string) {
 	term.keepsSettings(tool.helm, tool.adapt(strings.Replace(rollback, helmRollback, helmUpgrade, 1)))
 	term.wantPodOf(newInstallation)
 }
+
+// failingHook makes Helm fail after it has changed the Deployment.
+const failingHook = `{apiVersion: v1, kind: ConfigMap, metadata: {name: INVALID, annotations: {helm.sh/hook: post-upgrade}}}`
+
+// Helm computes its next patch from the last successful revision, which still has the name twice.
+func stepsAfterAFailure(t *testing.T, c cluster, tool deployTool, extraEnv string) {
+	rollback := printedBlock(t, helmRollback)
+	for _, upgrade := range []string{printedBlock(t, helmUpgrade), strings.Replace(rollback, helmRollback, helmUpgrade, 1)} {
+		term := c.installChart(t, tool, lastWithDuplicates, extraEnv)
+		term.useLibraryChart(workingTree)
+		term.save("shop/templates/hook.yaml", failingHook)
+		term.keepsSettings(tool.helm, mustFail(upgrade)+"rm shop/templates/hook.yaml\n"+upgrade)
+
+		// The first rollback names an invalid revision.
+		term.keepsSettings(tool.helm, mustFail(rollback)+tool.adapt(rollback))
+	}
+}
+
+func mustFail(script string) string { return "if " + script + "then exit 1; fi\n" }
 
 // withoutTheSteps is the control: it shows each fault that the page warns of.
 func withoutTheSteps(t *testing.T, c cluster, tool deployTool, extraEnv string) {
