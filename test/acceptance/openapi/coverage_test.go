@@ -133,8 +133,6 @@ func exemption(kind responseKind) string {
 		return "it needs an overloaded sidecar; internal/httpapi and overload test it"
 	case kind.code == "caller_gone":
 		return "it needs a raw connection; internal/httpapi tests it"
-	case slices.Contains([]string{"queued", "invalid_request"}, kind.code):
-		return "only earlier versions return it"
 	case slices.Contains([]string{"unsupported", "no_quorum", "store_recovering", "not_replicated", "not_recorded"}, kind.code):
 		return "it needs another topology or a full volume"
 	case kind.operation == "extendLock" && kind.code == "store_error":
