@@ -8,8 +8,8 @@ type expiryCause struct {
 	shortened bool // by a shutdown
 }
 
-func (e *expiryCause) observe(event Event) {
-	if event.Kind == "draining" {
+func (e *expiryCause) observe(event event) {
+	if event.kind == "draining" {
 		e.draining = true
 		e.shortened = e.shortened || event.fields.ValidUntilBoottimeMS < e.latest.ValidUntilBoottimeMS
 	}

@@ -39,11 +39,11 @@ func (c *Client) Once(ctx context.Context, key, id string, work Work, options ..
 
 	// The sidecar would reject it only after the work has run.
 	if s.keep != nil && (*s.keep < minKeep || *s.keep > maxKeep) {
-		return false, &Error{Code: "invalid_keep", Title: "invalid keep", Detail: fmt.Sprintf("keep must be from 1s to 366 days, got %v", *s.keep)}
+		return false, &Error{Code: transport.CodeInvalidKeep, Title: "invalid keep", Detail: fmt.Sprintf("keep must be from 1s to 366 days, got %v", *s.keep)}
 	}
 
 	lock, err := c.acquire(ctx, key, s)
-	if Code(err) == "done" {
+	if Code(err) == transport.CodeDone {
 		return false, nil
 	}
 	if err != nil {
@@ -139,14 +139,14 @@ func (c *Client) check(granted grant) (transport.Validity, error) {
 
 // prepareRecord makes sure that a connection for the record is open for as long as the stream
 // is read. If it fails, the work must not start.
-func (c *Client) prepareRecord(stream *Stream) error {
+func (c *Client) prepareRecord(stream *stream) error {
 	if c.calls.isEmpty() || c.calls.claimRefresh() {
 		if _, err := c.check(stream.grant); errors.As(err, new(*UnreachableError)) {
 			return err
 		}
 	}
 
-	stream.events.OnLine = func() {
+	stream.Events.OnLine = func() {
 		if c.calls.claimRefresh() {
 			go func() { _, _ = c.check(stream.grant) }()
 		}

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/locksidecar/locksidecar/client/internal/transport"
 )
 
 const (
@@ -66,7 +68,7 @@ func (l *Lock) sendRelease(params url.Values) error {
 	switch code := Code(err); {
 	case err == nil:
 		l.awaitStreamEnd()
-	case code == "not_held", code == "owner_mismatch":
+	case code == transport.CodeNotHeld, code == transport.CodeOwnerMismatch:
 		return lostError("revoked")
 	}
 	return err

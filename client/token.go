@@ -2,10 +2,11 @@ package client
 
 import (
 	"errors"
+	"fmt"
+	"os"
+	"strings"
 	"sync/atomic"
 	"syscall"
-
-	"github.com/locksidecar/locksidecar/client/internal/textfile"
 )
 
 // tokenFile is a file with the API token.
@@ -16,7 +17,7 @@ type tokenFile struct {
 
 // read returns the current token, or the previous one if no file descriptor is free.
 func (f *tokenFile) read() (string, error) {
-	token, err := textfile.ReadSecret(f.path)
+	token, err := readToken(f.path)
 	if err == nil {
 		f.latest.Store(&token)
 	}
@@ -26,4 +27,18 @@ func (f *tokenFile) read() (string, error) {
 		return *latest, nil
 	}
 	return token, err
+}
+
+// readToken accepts the same files as the sidecar. Its errors never include the content.
+func readToken(path string) (string, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+
+	token := strings.TrimRight(string(content), "\r\n")
+	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", fmt.Errorf("%s must contain one line of printable ASCII, without spaces or a byte order mark", path)
+	}
+	return token, nil
 }

@@ -12,7 +12,7 @@ import (
 
 const guardChangeSteps = "docs/deploy/stores/redis.md#change-or-turn-off-the-restart-guard"
 
-// The test follows the steps in the manual of 0.9.1, of which the first two turn the guard off. At
+// Of the steps that the test follows, the first two turn the guard off. At
 // each step, a running sidecar holds a lock.
 func TestRestartGuardIsChangedWithoutDowntime(t *testing.T) {
 	onEachGuardedStore(t, func(t *testing.T, g guardedStore) {

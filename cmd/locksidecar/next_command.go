@@ -11,6 +11,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
+	"github.com/locksidecar/locksidecar/internal/cli/transport"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -74,11 +75,11 @@ func nextForFreeKey(cmd *cobra.Command, key string, info api.LockInfo, success *
 
 func nextForRefusal(cmd *cobra.Command, refusal *api.Refusal) string {
 	switch refusal.Code {
-	case "too_many_locks":
+	case transport.CodeTooManyLocks:
 		return suggest(cmd, "ls", "") + "  # lists the locks that count toward the limit"
-	case "draining", "shutting_down":
+	case transport.CodeDraining, transport.CodeShuttingDown:
 		return suggest(cmd, "wait", "") + "  # returns when the sidecar has restarted"
-	case "key_conflict":
+	case transport.CodeKeyConflict:
 		return suggest(cmd, "status", "") + " OTHER-KEY  # locksidecar never changes this value"
 	}
 	return suggest(cmd, "wait", "", "--store", "--max=5m") + "  # returns when the store grants locks"

@@ -125,7 +125,7 @@ func monitorWarnings(expected expectation, success *api.Success, now time.Time) 
 		warnings = append(warnings, fmt.Sprintf("the last success was in the namespace %q; if each namespace must run the job, "+
 			"give each its own key or LOCKSIDECAR_KEY_PREFIX", success.OtherNamespace))
 	}
-	if success.ExpiresInMS > 0 && expected.outlasts(*success, now) {
+	if expected.outlasts(*success, now) {
 		warnings = append(warnings, fmt.Sprintf("the last success expires in %s, and this check will then fail too early; "+
 			"give the job's exec a --keep as long as the time between two runs", duration.Format(duration.Millis(success.ExpiresInMS))))
 	}

@@ -18,13 +18,11 @@ const (
 	HeaderFencingToken = "Lock-Fencing-Token"
 
 	// HeaderWaitsForever is set to "true" by a client that repeats its acquire request
-	// whenever the wait times out. It only affects the status page. It is a header
-	// because versions up to 0.2.0 reject unknown parameters.
+	// whenever the wait times out. It only affects the status page.
 	HeaderWaitsForever = "Lock-Waits-Forever"
 )
 
-// WaitForever is the value of the parameter wait for a wait without a time limit. Versions
-// up to 0.3.0 reject it with the code invalid_wait.
+// WaitForever is the value of the parameter wait for a wait without a time limit.
 const WaitForever = "forever"
 
 // MaxNoteLength is the maximum length of a note in characters.

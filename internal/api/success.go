@@ -23,7 +23,7 @@ type Success struct {
 	Host   string `json:"host"`
 	Signal string `json:"signal,omitempty"` // such as SIGTERM, if the job received one before it succeeded
 
-	ExpiresInMS    int64  `json:"expires_in_ms"`             // version 0.5.0 omits it
+	ExpiresInMS    int64  `json:"expires_in_ms"`
 	OtherNamespace string `json:"other_namespace,omitempty"` // the Kubernetes namespace of Host, if it is not the sidecar's
 }
 

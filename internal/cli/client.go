@@ -6,8 +6,6 @@
 package cli
 
 import (
-	"net/http"
-
 	"github.com/locksidecar/locksidecar/internal/base/textfile"
 	"github.com/locksidecar/locksidecar/internal/cli/transport"
 )
@@ -17,11 +15,7 @@ const DefaultURL = "http://127.0.0.1:5625"
 
 // Client sends requests to one sidecar, and never retries them. It is safe for concurrent use.
 type Client struct {
-	endpoint transport.Endpoint
-	token    func() (string, error) // nil if there is none
-
-	calls   *http.Transport
-	streams *http.Transport
+	sidecar transport.Sidecar
 }
 
 // NewClient returns a client for http://host:port or unix:///path. It does not connect yet.
@@ -34,7 +28,7 @@ func NewClient(rawURL, tokenFile string) (*Client, error) {
 
 	c := clientOf(target)
 	if tokenFile != "" {
-		c.token = func() (string, error) { return textfile.ReadSecret(tokenFile) }
+		c.sidecar.Token = func() (string, error) { return textfile.ReadSecret(tokenFile) }
 	}
 	return c, nil
 }
@@ -42,27 +36,27 @@ func NewClient(rawURL, tokenFile string) (*Client, error) {
 // NewEmbeddedClient returns a client for a sidecar in this process.
 func NewEmbeddedClient(address, token string) *Client {
 	c := clientOf(transport.Endpoint{URL: "http://" + address, Host: address})
-	c.token = func() (string, error) { return token, nil }
+	c.sidecar.Token = func() (string, error) { return token, nil }
 	return c
 }
 
 // URL returns the sidecar's URL.
-func (c *Client) URL() string { return c.endpoint.URL }
+func (c *Client) URL() string { return c.sidecar.URL }
 
 // Token returns the current API token, which is empty if none is configured.
 func (c *Client) Token() (string, error) {
-	if c.token == nil {
+	if c.sidecar.Token == nil {
 		return "", nil
 	}
-	return c.token()
+	return c.sidecar.Token()
 }
 
 // Close closes idle connections. It does not release any lock.
-func (c *Client) Close() { c.calls.CloseIdleConnections() }
+func (c *Client) Close() { c.sidecar.Calls.CloseIdleConnections() }
 
 func clientOf(target transport.Endpoint) *Client {
 	// A child process can inherit a stream's connection, so no other request may use it.
 	streams := target.NewTransport()
 	streams.DisableKeepAlives = true
-	return &Client{endpoint: target, calls: target.NewTransport(), streams: streams}
+	return &Client{transport.Sidecar{Endpoint: target, Calls: target.NewTransport(), Streams: streams, NewError: newProblem}}
 }

@@ -48,7 +48,7 @@ func TestValidityAfterAWait(t *testing.T) {
 			params := url.Values{"wait": {"1m"}}
 			for method, acquire := range map[string]func() Grant{
 				"RequestGrant": func() Grant { return mustAcquire(t, c, "k", params) },
-				"Bind":         func() Grant { return mustBind(t, c, BindOptions{}).Grant },
+				"Bind":         func() Grant { return mustBind(t, c).Grant },
 			} {
 				start := clock.BootTime()
 				got := acquire().ValidUntil
@@ -86,7 +86,7 @@ func TestWaitOfABoundLockCountsTowardsItsValidity(t *testing.T) {
 	})
 
 	start := clock.BootTime()
-	got := mustBind(t, c, BindOptions{}).Grant.ValidUntil
+	got := mustBind(t, c).Grant.ValidUntil
 	if low, high := start.Add(wait-wait/1000+time.Second), (<-written).Add(time.Second); got < low || got > high {
 		t.Errorf("ValidUntil = %v, want %v to %v", got, low, high)
 	}

@@ -16,7 +16,7 @@ import (
 // then repeats the last one.
 func storeReporting(states ...string) *Client {
 	c := NewEmbeddedClient("sidecar", "token")
-	c.calls.DialContext = func(context.Context, string, string) (net.Conn, error) {
+	c.sidecar.Calls.DialContext = func(context.Context, string, string) (net.Conn, error) {
 		state := states[0]
 		if len(states) > 1 {
 			states = states[1:]

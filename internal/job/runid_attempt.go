@@ -18,7 +18,7 @@ var errLateConfirmation = errors.New("the store did not respond in time")
 // attemptMode implements exec --at-most-once. It stores the done record before it starts the
 // command, which then runs under KEY alone. Only the job's last success shows the result.
 //
-// The record is an ordinary one, so clients without the flag and earlier versions skip the run too.
+// The record is an ordinary one, so clients without the flag skip the run too.
 // exec never deletes it, because the record that it would find may be another start's.
 type attemptMode struct{ idMode }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
+	"github.com/locksidecar/locksidecar/internal/cli/transport"
 	"github.com/locksidecar/locksidecar/internal/job/child"
 )
 
@@ -191,4 +192,4 @@ func (x *idMode) releaseRun(key, run *cli.Stream) error {
 }
 
 // isDone reports whether an acquire request has found the run's done record.
-func isDone(err error) bool { return cli.Code(err) == "done" }
+func isDone(err error) bool { return cli.Code(err) == transport.CodeDone }

@@ -20,7 +20,7 @@ type HolderReader interface {
 	// done. changed must not block.
 	//
 	// Notifications only reduce latency. They can be lost or spurious, and there need
-	// be none for an expiry or for a write by another program or an earlier version. The
+	// be none for an expiry or for a write by another program. The
 	// caller must therefore also call Holders every WatchPollInterval, and a store may
 	// rely on those calls to know that the key is still watched.
 	Watch(ctx context.Context, key Key, changed func())

@@ -6,7 +6,6 @@ func TestOnlyAGeneratedOwnerHasAProcessID(t *testing.T) {
 	for owner, want := range map[string]int{
 		"exec-7-ab2d":           7,
 		"go-7-0123456789abcdef": 7,
-		"go-7-ABCDEFGH234567XY": 7, // version 0.4.0
 		"py-7-0123456789abcdef": 7,
 
 		"node-7-123e4567-e89b-42d3-a456-426614174000": 7,

@@ -29,7 +29,7 @@ func NewToken(holder string) Token {
 }
 
 // NewToken returns a token for the claim. It includes the claim's PID, so that every store
-// and every earlier release keeps that without a field of its own.
+// keeps that without a field of its own.
 func (s ClaimSpec) NewToken(holder string) Token {
 	holder = cmp.Or(s.Holder, holder)
 	if s.PID <= 0 {

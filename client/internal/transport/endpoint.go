@@ -1,5 +1,5 @@
-// Package transport is what the Go client and the commands share: how to reach a sidecar, and
-// how long to rely on its grants.
+// Package transport is what the Go client and the commands share: how to send a request to a
+// sidecar, what its errors mean, and how long to rely on its grants.
 //
 // The commands cannot import the client's module, so make generate copies this package. It
 // may therefore import only the standard library.

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -13,15 +14,78 @@ import (
 // times the size of a list of 10,000 locks.
 const maxResponseBytes = 64 << 20
 
-// ErrUnexpectedJSON describes a successful response whose body cannot be decoded.
-var ErrUnexpectedJSON = errors.New("the server is not a locksidecar: it did not return the expected JSON")
+// Sidecar sends requests to one sidecar, and never retries them.
+type Sidecar struct {
+	Endpoint
 
-// NewRequest returns a request without a body. The path is not percent-encoded.
-func (e Endpoint) NewRequest(ctx context.Context, method, path string, params url.Values) (*http.Request, error) {
+	// Calls has the connections for short requests, and Streams those for event streams.
+	Calls, Streams *http.Transport
+
+	// Token returns the current API token. It is nil if there is none.
+	Token func() (string, error)
+
+	// NewError converts an error response. problem is nil if the body is not a problem document.
+	NewError func(status int, problem []byte) error
+}
+
+// Response is a successful response.
+type Response struct {
+	Status int
+	Body   json.RawMessage
+}
+
+// Call sends one request. The path is not percent-encoded: "/locks/" + key works for any
+// key. If result is not nil, Call decodes the body into it.
+//
+// Call has no timeout of its own. If ctx ends first, the error is the context's cause, and
+// the sidecar may still have executed the request.
+func (s *Sidecar) Call(ctx context.Context, method, path string, params url.Values, result any) (Response, error) {
+	response, err := s.send(ctx, s.Calls, method, path, params, http.Header{"Accept": {"application/json"}})
+	if err != nil {
+		return Response{}, err
+	}
+
+	body, err := s.readBody(ctx, response)
+	if err != nil {
+		return Response{}, err
+	}
+	if result != nil && json.Unmarshal(body, result) != nil {
+		return Response{}, s.Unreachable(ctx, ErrUnexpectedJSON)
+	}
+	return Response{Status: response.StatusCode, Body: body}, nil
+}
+
+// send returns a successful response as soon as its header has arrived.
+func (s *Sidecar) send(ctx context.Context, via *http.Transport, method, path string, params url.Values, header http.Header) (*http.Response, error) {
 	// A query string preserves invalid UTF-8 for the sidecar to reject. JSON encoding would
 	// silently replace it.
-	target := url.URL{Scheme: "http", Host: e.Host, Path: path, RawPath: escapeKey(path), RawQuery: params.Encode()}
-	return http.NewRequestWithContext(ctx, method, target.String(), nil)
+	target := url.URL{Scheme: "http", Host: s.Host, Path: path, RawPath: escapeKey(path), RawQuery: params.Encode()}
+	request, err := http.NewRequestWithContext(ctx, method, target.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	request.Header = header
+	if err := s.authorize(request); err != nil {
+		return nil, &tokenError{err}
+	}
+
+	response, err := via.RoundTrip(request)
+	if err != nil {
+		return nil, s.Unreachable(ctx, err)
+	}
+	if response.StatusCode >= 200 && response.StatusCode <= 299 {
+		return response, nil
+	}
+
+	body, err := s.readBody(ctx, response)
+	if err != nil {
+		return nil, err
+	}
+	if !strings.HasPrefix(response.Header.Get("Content-Type"), "application/problem+json") {
+		body = nil
+	}
+	return nil, s.NewError(response.StatusCode, body)
 }
 
 // escapeKey percent-encodes the key in a path such as /locks/KEY, including its slashes.
@@ -33,13 +97,13 @@ func escapeKey(path string) string {
 	return "/" + route + "/" + url.PathEscape(key)
 }
 
-// Authorize adds the current API token to a request. readToken is nil if there is none.
-func Authorize(request *http.Request, readToken func() (string, error)) error {
-	if readToken == nil {
+// authorize adds the current API token to a request.
+func (s *Sidecar) authorize(request *http.Request) error {
+	if s.Token == nil {
 		return nil
 	}
 
-	token, err := readToken()
+	token, err := s.Token()
 	if err != nil {
 		return err
 	}
@@ -52,9 +116,14 @@ func Authorize(request *http.Request, readToken func() (string, error)) error {
 
 func isForbiddenInHeader(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }
 
-// ReadBody reads and closes a response's body. Closing it with unread data would reset the
+// readBody reads and closes a response's body. Closing it with unread data would reset the
 // connection, and the sidecar would stop renewing the lock.
-func ReadBody(response *http.Response) ([]byte, error) {
+func (s *Sidecar) readBody(ctx context.Context, response *http.Response) ([]byte, error) {
 	defer response.Body.Close()
-	return io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	if err != nil {
+		return nil, s.Unreachable(ctx, err)
+	}
+	return body, nil
 }

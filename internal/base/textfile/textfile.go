@@ -1,20 +1,14 @@
-// Code generated from client/internal/textfile/textfile.go by make generate. DO NOT EDIT.
-
 // Package textfile reads small files as people save them.
-//
-// The commands cannot import the client's module, so make generate copies this package. It
-// may therefore import only the standard library.
 package textfile
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 var trailingBlankLines = regexp.MustCompile(`[\r\n]\s*$`)
@@ -27,25 +21,8 @@ func Read(path string) (string, error) {
 		return "", err
 	}
 
-	if rest, ok := bytes.CutPrefix(content, []byte{0xff, 0xfe}); ok {
-		return decodeUTF16(rest, binary.LittleEndian), nil
-	}
-	if rest, ok := bytes.CutPrefix(content, []byte{0xfe, 0xff}); ok {
-		return decodeUTF16(rest, binary.BigEndian), nil
-	}
-	return strings.TrimPrefix(string(content), "\ufeff"), nil
-}
-
-func decodeUTF16(content []byte, order binary.ByteOrder) string {
-	var units []uint16
-	for pair := range slices.Chunk(content, 2) {
-		if len(pair) == 2 {
-			units = append(units, order.Uint16(pair))
-		} else {
-			units = append(units, '\ufffd')
-		}
-	}
-	return string(utf16.Decode(units))
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	return string(text), err
 }
 
 // ReadSecret returns a file's only line. Errors never include the content.
