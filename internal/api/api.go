@@ -25,9 +25,6 @@ const (
 // WaitForever is the value of the parameter wait for a wait without a time limit.
 const WaitForever = "forever"
 
-// MaxNoteLength is the maximum length of a note in characters.
-const MaxNoteLength = 256
-
 // State is the state of a lock or an acquire request in one sidecar.
 type State string
 
@@ -142,6 +139,16 @@ type LockInfo struct {
 	Done        bool         `json:"done,omitempty"`        // the minimum hold is the record of a successful run
 	Transaction *Transaction `json:"transaction,omitempty"` // it guards Holder's grant, which has ended
 	Refusal     *Refusal     `json:"refusal,omitempty"`     // only if no holder is known
+}
+
+// IsAttempt reports whether the key has a done record whose run may be in progress, or have failed.
+func (i LockInfo) IsAttempt() bool {
+	if !i.Done || i.Holder == nil {
+		return false
+	}
+
+	_, isAttempt := store.SplitAttempt(i.Holder.Note)
+	return isAttempt
 }
 
 // Transaction is an open database transaction that keeps a key unavailable.

@@ -12,9 +12,6 @@ const ScheduleListPath = "/schedules"
 // SchedulesPath followed by a job's key is the route that says which of its ticks is due.
 const SchedulesPath = "/schedules/"
 
-// ScheduleNotePrefix starts the default note of a tick's done record. The expression follows.
-const ScheduleNotePrefix = "cron "
-
 const (
 	// KeepAfterNextTick covers the hosts whose clocks are behind, and for which a tick is
 	// therefore still the latest.

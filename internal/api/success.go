@@ -1,11 +1,6 @@
 package api
 
-import (
-	"regexp"
-	"strings"
-
-	"github.com/locksidecar/locksidecar/internal/store"
-)
+import "github.com/locksidecar/locksidecar/internal/store"
 
 // LastSuccessPath followed by a job's key is the route of its last success.
 const LastSuccessPath = "/last-success/"
@@ -31,32 +26,4 @@ type Success struct {
 type JobSuccess struct {
 	Key         store.Key `json:"key"`
 	LastSuccess Success   `json:"last_success"`
-}
-
-// SignalName matches the name of a signal.
-var SignalName = regexp.MustCompile(`^SIG[A-Z0-9]{1,12}$`)
-
-// The note of a done record starts with "after SIGTERM" if its job received that signal.
-const (
-	signalNotePrefix    = "after "
-	signalNoteSeparator = "; "
-)
-
-// NoteWithSignal returns the note for the done record of a job that succeeded after a signal.
-func NoteWithSignal(note, signal string) string {
-	if note != "" {
-		note = signalNoteSeparator + note
-	}
-	runes := []rune(signalNotePrefix + signal + note)
-	return string(runes[:min(len(runes), MaxNoteLength)])
-}
-
-// SplitSignal is the inverse of [NoteWithSignal]. The signal is empty for any other note.
-func SplitSignal(stored string) (note, signal string) {
-	rest, marked := strings.CutPrefix(stored, signalNotePrefix)
-	signal, note, _ = strings.Cut(rest, signalNoteSeparator)
-	if !marked || !SignalName.MatchString(signal) {
-		return stored, ""
-	}
-	return note, signal
 }

@@ -102,7 +102,7 @@ func (h *handler) scheduleQuery(in *input) schedule.Query {
 
 func checkAttempts(in *input, attempts int) {
 	if attempts > 0 {
-		if _, err := schedule.AttemptKey(in.key, time.Now(), attempts); err != nil {
+		if _, err := store.AttemptKey(in.key, time.Now(), attempts); err != nil {
 			in.fail("invalid_key", "", "the key is too long for the records of attempts: "+err.Error())
 		}
 		return
@@ -121,7 +121,7 @@ func (h *handler) checkRunnable(in *input) {
 	in.duration("max_hold", 0, 0, maxHoldLimit)
 	in.note()
 
-	if _, err := store.RunKey(in.key, time.Now().UTC().Format(time.RFC3339)); err != nil {
+	if _, err := store.RunKey(in.key, store.TickID(time.Now())); err != nil {
 		in.fail("invalid_key", "", "the key cannot have runs: "+err.Error())
 	}
 	if h.MaxWait == 0 {

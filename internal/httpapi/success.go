@@ -39,7 +39,7 @@ func (h *handler) readSuccesses(ctx context.Context, jobs []store.Key) (list []a
 	return list, err
 }
 
-func (h *handler) wireSuccess(stored *locker.StoredSuccess) api.Success {
+func (h *handler) wireSuccess(stored *store.StoredSuccess) api.Success {
 	return api.Success{
 		ID:             stored.ID,
 		At:             api.Time{Time: stored.At},
@@ -71,7 +71,7 @@ func (h *handler) deleteLastSuccess(w http.ResponseWriter, _ *http.Request, in *
 // recordSuccess serves POST /last-success/{key}. It completes even if the client disconnects.
 func (h *handler) recordSuccess(w http.ResponseWriter, _ *http.Request, in *input) error {
 	job, id, _ := in.key.SplitRun()
-	success := locker.Success{ID: id, Fence: in.handle().Fence, Signal: in.text("signal", store.MaxKeyBytes)}
+	success := store.Success{ID: id, Fence: in.handle().Fence, Signal: in.text("signal", store.MaxKeyBytes)}
 	keep := in.duration("keep", defaultKeep, minKeep, locker.MaxMinHoldAtRelease)
 
 	for _, name := range []string{"id", "fencing_token"} {
@@ -79,7 +79,7 @@ func (h *handler) recordSuccess(w http.ResponseWriter, _ *http.Request, in *inpu
 			in.invalid(name, "is required")
 		}
 	}
-	if in.has("signal") && !api.SignalName.MatchString(success.Signal) {
+	if in.has("signal") && !store.SignalName.MatchString(success.Signal) {
 		in.invalid("signal", "must be the name of a signal, such as SIGTERM")
 	}
 	if in.err != nil {

@@ -3,7 +3,6 @@ package job
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net/url"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/cli"
 	"github.com/locksidecar/locksidecar/internal/cli/transport"
 	"github.com/locksidecar/locksidecar/internal/job/child"
+	"github.com/locksidecar/locksidecar/internal/store"
 )
 
 // idMode implements exec --id and --cron: it runs the command unless its run has already succeeded.
@@ -159,7 +159,7 @@ func (x *idMode) runParameters() url.Values {
 	parameters.Del("limit")
 	parameters.Del("shared")
 	if x.AtMostOnce {
-		parameters.Set("note", api.NoteOfAttempt(parameters.Get("note")))
+		parameters.Set("note", store.NoteOfAttempt(parameters.Get("note")))
 	}
 	return parameters
 }
@@ -179,9 +179,7 @@ func withDefaultNote(parameters url.Values, note string) url.Values {
 	return parameters
 }
 
-func truncateNote(note string) string {
-	return fmt.Sprintf("%.*s", api.MaxNoteLength, api.Printable(note))
-}
+func truncateNote(note string) string { return store.TruncateNote(api.Printable(note)) }
 
 // releaseRun releases both locks without a record, and returns the result for KEY. KEY goes
 // first, so that the start that takes over finds it free.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/base/duration"
+	"github.com/locksidecar/locksidecar/internal/store"
 )
 
 // decision has all that the response to a request depends on.
@@ -66,7 +67,7 @@ func (d decision) firstOpenTick() time.Time {
 
 // idle ends the latest tick for this client.
 func (d decision) idle() api.Schedule {
-	return api.Schedule{After: runID(later(d.After, d.latest)), SleepMS: d.sleepUntil(d.next)}
+	return api.Schedule{After: store.TickID(later(d.After, d.latest)), SleepMS: d.sleepUntil(d.next)}
 }
 
 // drop is idle with one warning for each client, unless the tick can still succeed.
@@ -88,8 +89,8 @@ func (d decision) postpone(until time.Time) api.Schedule {
 func (d decision) due() api.Schedule {
 	response := d.dropOlderTicks()
 	response.Due = &api.DueTick{
-		ID:     runID(d.latest),
-		Note:   fmt.Sprintf("%.*s", api.MaxNoteLength, api.Printable(api.ScheduleNotePrefix+d.Cron.String())),
+		ID:     store.TickID(d.latest),
+		Note:   store.TruncateNote(api.Printable(store.ScheduleNotePrefix + d.Cron.String())),
 		WaitMS: roundUpToMillis(d.until(d.lastStart())),
 		KeepMS: roundUpToMillis(api.TickRetention(d.until(d.next))),
 	}
@@ -99,8 +100,8 @@ func (d decision) due() api.Schedule {
 func (d decision) dropOlderTicks() api.Schedule {
 	previous := d.Cron.Latest(d.latest.Add(-time.Second))
 	return api.Schedule{
-		After:   runID(previous),
-		Dropped: describeDropped(d.firstOpenTick(), previous, "the tick "+runID(d.latest)+" is due"),
+		After:   store.TickID(previous),
+		Dropped: describeDropped(d.firstOpenTick(), previous, "the tick "+store.TickID(d.latest)+" is due"),
 	}
 }
 
@@ -117,8 +118,8 @@ func describeDropped(first, last time.Time, reason string) string {
 	case first.After(last):
 		return ""
 	case first.Equal(last):
-		return fmt.Sprintf("the tick %s has not succeeded, and is dropped because %s", runID(first), reason)
+		return fmt.Sprintf("the tick %s has not succeeded, and is dropped because %s", store.TickID(first), reason)
 	default:
-		return fmt.Sprintf("the ticks from %s to %s have not succeeded, and are dropped because %s", runID(first), runID(last), reason)
+		return fmt.Sprintf("the ticks from %s to %s have not succeeded, and are dropped because %s", store.TickID(first), store.TickID(last), reason)
 	}
 }

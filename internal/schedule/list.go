@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/api"
-	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -32,8 +31,8 @@ var listOrder = []api.ScheduleState{
 // Status describes one schedule. The caller converts the last two fields for its client.
 type Status struct {
 	api.ScheduleStatus
-	Success *locker.StoredSuccess // nil if none is recorded
-	Err     error                 // why the state is unknown
+	Success *store.StoredSuccess // nil if none is recorded
+	Err     error                // why the state is unknown
 }
 
 // List reads the state of the schedules of this sidecar's clients: all, or those of one key. It
@@ -104,7 +103,7 @@ func (t *Tracker) status(ctx context.Context, s tracked, failure error) Status {
 		Cron:     api.Printable(v.Cron.String()),
 		State:    api.ScheduleUnknown,
 		Attempts: v.Attempts,
-		NextTick: runID(v.next),
+		NextTick: store.TickID(v.next),
 	}
 	if failure == nil {
 		status.Success = v.success
@@ -121,7 +120,7 @@ type view struct {
 
 	job      progress
 	key      store.Grant // zero if the key is free
-	success  *locker.StoredSuccess
+	success  *store.StoredSuccess
 	runBegan time.Time // of the last success; zero if unknown
 }
 
@@ -208,7 +207,7 @@ func (v view) describe(s *api.ScheduleStatus) {
 	}
 
 	if v.isOutstanding() {
-		s.Tick = runID(v.latest)
+		s.Tick = store.TickID(v.latest)
 		s.CanStart = !v.isTooLate(v.at)
 		s.Attempt = v.job.attempts.used
 		s.AttemptPod = api.Printable(v.job.attempts.last.Pod)

@@ -111,7 +111,7 @@ func (r request) firstSeenTick(remembered time.Time, includesLatest bool) time.T
 
 // readSuccess returns the time up to which the job has succeeded, or zero.
 func (t *Tracker) readSuccess(ctx context.Context, job store.Key, latest time.Time) (succeeded time.Time, running bool, err error) {
-	run, err := store.RunKey(job, runID(latest))
+	run, err := store.RunKey(job, store.TickID(latest))
 	if err != nil {
 		return time.Time{}, false, err
 	}

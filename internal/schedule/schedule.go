@@ -109,9 +109,6 @@ func (r request) lastStart() time.Time {
 	return r.next
 }
 
-// runID returns the ID under which exec --cron runs a tick.
-func runID(tick time.Time) string { return tick.UTC().Format(time.RFC3339) }
-
 // roundUpToMillis keeps a client from asking just before a tick. d must not be negative.
 func roundUpToMillis(d time.Duration) int64 {
 	return duration.SaturatingAdd(d, time.Millisecond-1).Milliseconds()

@@ -23,7 +23,7 @@ const (
 // Locks is the part of [locker.Locker] that a Tracker uses.
 type Locks interface {
 	Holders(ctx context.Context, key store.Key) ([]store.Grant, error)
-	LastSuccess(ctx context.Context, job store.Key) (*locker.StoredSuccess, error)
+	LastSuccess(ctx context.Context, job store.Key) (*store.StoredSuccess, error)
 	List() []locker.Entry
 
 	Acquire(ctx context.Context, r locker.Request) (grant locker.Status, repeated bool, err error)
@@ -84,7 +84,7 @@ func (t *Tracker) Pending() map[store.Key]time.Time {
 	pending := make(map[store.Key]time.Time, len(t.tracked))
 	for id, s := range t.tracked {
 		tick := s.pending
-		if runs[id.key][runID(tick)] {
+		if runs[id.key][store.TickID(tick)] {
 			tick = s.Cron.Next(tick)
 		}
 		if other, ok := pending[id.key]; !ok || tick.Before(other) {

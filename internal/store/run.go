@@ -3,8 +3,13 @@ package store
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
+	"time"
 )
+
+// This file, run_note.go and success.go encode the records of jobs. Each record is a minimum hold
+// with a certain key and note, so a store needs no further operation. docs/design.md lists them.
 
 // runSeparator joins a key and an ID. An ID never contains it after idEscaper, so different
 // pairs have different keys.
@@ -41,4 +46,20 @@ func (k Key) SplitRun() (key Key, id string, ok bool) {
 		return "", "", false
 	}
 	return k[:i], idUnescaper.Replace(string(k[i+1:])), true
+}
+
+// TickID returns the run ID of a schedule's tick.
+func TickID(tick time.Time) string { return tick.UTC().Format(time.RFC3339) }
+
+// AttemptID returns the run ID under which the key KEY@TICK has the record of its nth attempt.
+func AttemptID(n int) string { return "attempt-" + strconv.Itoa(n) }
+
+// AttemptKey returns the key of the record of a tick's nth attempt. It is not a run of the job
+// itself, because the status command would show that as the job's latest run.
+func AttemptKey(job Key, tick time.Time, n int) (Key, error) {
+	run, err := RunKey(job, TickID(tick))
+	if err != nil {
+		return "", err
+	}
+	return RunKey(run, AttemptID(n))
 }

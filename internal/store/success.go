@@ -1,6 +1,56 @@
 package store
 
-import "strings"
+import (
+	"encoding/json"
+	"strings"
+	"time"
+)
+
+// SuccessHolder replaces the sidecar's name in the token of a last success. All sidecars then write
+// the same tombstone, so one release also removes an outdated copy from a Redlock server.
+const SuccessHolder = "last-success"
+
+// Success is a successful run of a job. The JSON names are part of the stored format.
+type Success struct {
+	ID     string `json:"id"`
+	Fence  Fence  `json:"fence"` // of the run's grant of the job's key; it orders the runs
+	Signal string `json:"signal,omitempty"`
+}
+
+// StoredSuccess is a Success that a sidecar has recorded, as a minimum hold of one of the job's
+// [Key.SuccessKeys].
+type StoredSuccess struct {
+	Success
+	Host   string `json:"host"`
+	KeepMS int64  `json:"keep_ms"` // the length of the minimum hold
+
+	At        time.Time     `json:"-"` // on the store's clock
+	ExpiresIn time.Duration `json:"-"`
+}
+
+// Age returns the time since the success. It is measured by the clock that ends a minimum hold.
+func (s StoredSuccess) Age() time.Duration {
+	return time.Duration(s.KeepMS)*time.Millisecond - s.ExpiresIn
+}
+
+// Note returns the note of the minimum hold.
+func (s StoredSuccess) Note() string {
+	note, _ := json.Marshal(s) // cannot fail for these fields
+	return string(note)
+}
+
+// ReadSuccess returns the success in a grant of one of the [Key.SuccessKeys], or else the zero value.
+func ReadSuccess(grant Grant) StoredSuccess {
+	if grant.State != LockMinHold || grant.Holder == nil {
+		return StoredSuccess{} // a write is in progress, or was interrupted
+	}
+
+	stored := StoredSuccess{At: grant.Holder.Since, ExpiresIn: grant.ExpiresIn}
+	if json.Unmarshal([]byte(grant.Holder.Note), &stored) != nil || stored.Fence <= 0 {
+		return StoredSuccess{}
+	}
+	return stored
+}
 
 // successMarker starts the keys of a job's last success. ParseKey rejects it, so no client can
 // use such a key.
