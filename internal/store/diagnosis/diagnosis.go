@@ -1,5 +1,5 @@
-// Package diagnosis defines how a store can report on the configuration of its servers. That
-// is optional, and no lock depends on it.
+// Package diagnosis defines how a store can report on the configuration of its servers, and
+// explains failures of TLS. That is optional, and no lock depends on it.
 package diagnosis
 
 import (

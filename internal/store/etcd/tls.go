@@ -2,21 +2,21 @@ package etcd
 
 import (
 	"regexp"
-	"strings"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
-// This file explains failures of TLS. gRPC keeps only the text of a connection's error, so the
-// functions match text. It selects only the message, never the reason.
+// This file explains failures of TLS. gRPC keeps only the text of a connection's error, so
+// suspectTLS matches text. It selects only the message, never the reason.
 
-const (
-	errUntrusted = store.Advice("etcd's certificate cannot be verified; check LOCKSIDECAR_ETCD_TLS_CA_FILE, " +
-		"and that the certificate is not expired and names the host in LOCKSIDECAR_ETCD_ADDRS")
+var tlsAdvice = diagnosis.TLSAdvice{
+	Unverified: store.Advice("etcd's certificate cannot be verified; check LOCKSIDECAR_ETCD_TLS_CA_FILE, " +
+		"and that the certificate is not expired and names the host in LOCKSIDECAR_ETCD_ADDRS"),
 
-	errTLSRefused = store.Advice("etcd refused the TLS handshake; if it requires a client certificate, " +
-		"check that LOCKSIDECAR_ETCD_TLS_CERT_FILE has one that is not expired, from a CA that etcd trusts")
-)
+	Refused: store.Advice("etcd refused the TLS handshake; if it requires a client certificate, " +
+		"check that LOCKSIDECAR_ETCD_TLS_CERT_FILE has one that is not expired, from a CA that etcd trusts"),
+}
 
 // A proxy also closes connections if etcd is down, so these messages keep the general advice.
 const (
@@ -28,17 +28,6 @@ const (
 	errMayRefuseCertificate = store.Public("the server closed the connection after the TLS handshake; " +
 		"it may require a valid client certificate (LOCKSIDECAR_ETCD_TLS_CERT_FILE)" + orProxy)
 )
-
-// explainTLS returns the advice for an error that proves a failure of TLS, or else nil.
-func explainTLS(err error) store.PublicError {
-	switch text := err.Error(); {
-	case strings.Contains(text, "tls: failed to verify certificate"):
-		return errUntrusted
-	case strings.Contains(text, "remote error: tls: "):
-		return errTLSRefused
-	}
-	return nil
-}
 
 var (
 	failedTLSHandshake = regexp.MustCompile(`authentication handshake failed: .*(EOF|connection reset|broken pipe|not look like a TLS handshake)`)

@@ -73,14 +73,14 @@ func TestTLS(t *testing.T) {
 
 	t.Run("a closed connection hides no verified cause", func(t *testing.T) {
 		distrusting := &tls.Config{RootCAs: otherCA.Pool()}
-		verify.Error(t, pingWith(t, distrusting, servertest.StartClosingProxy(t, nil), addr), errUntrusted)
+		verify.Error(t, pingWith(t, distrusting, servertest.StartClosingProxy(t, nil), addr), tlsAdvice.Unverified)
 	})
 
 	t.Run("reload", func(t *testing.T) {
 		var current atomic.Pointer[tls.Config]
 		current.Store(&tls.Config{RootCAs: otherCA.Pool(), Certificates: valid.Certificates})
 		s := open(t, Config{Addrs: []string{addr}, TLS: func() (*tls.Config, error) { return current.Load(), nil }})
-		verify.Error(t, s.Ping(t.Context()), errUntrusted)
+		verify.Error(t, s.Ping(t.Context()), tlsAdvice.Unverified)
 
 		current.Store(valid)
 		awaitReady(t, s)

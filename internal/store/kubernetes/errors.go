@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 	"github.com/locksidecar/locksidecar/internal/store/record"
 )
 
@@ -23,6 +23,9 @@ const (
 )
 
 const rejectedToken = store.Public("the API server rejects the service account token; it must be current, and have the API server's audience")
+
+// tlsAdvice has no message for a refused handshake, because the sidecar sends no client certificate.
+var tlsAdvice = diagnosis.TLSAdvice{Unverified: store.Public("the API server's certificate does not match ca.crt or the server's address")}
 
 var (
 	errNoLease = &store.Error{Reason: store.ReasonFailed, Certain: true, Err: errors.New("the Lease does not exist")}
@@ -138,8 +141,8 @@ func writeRefused(s status) error {
 
 // notSent classifies the failure of a request that had no connection.
 func notSent(ctx context.Context, err error) error {
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-		err = fmt.Errorf("%w: %w", store.Public("the API server's certificate does not match ca.crt or the server's address"), err)
+	if advice := tlsAdvice.Explain(err); advice != nil {
+		err = fmt.Errorf("%w: %w", advice, err)
 	}
 	if ctx.Err() != nil {
 		return &store.Error{Reason: store.ReasonTimeout, Certain: true, Err: err}
