@@ -1,20 +1,17 @@
 package pemfile
 
 import (
+	"encoding/binary"
 	"encoding/pem"
+	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/servertest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
-
-var disablingPrefixes = []string{
-	"#", "// ", "//", "; ", "-- ", "-", "DISABLED ", "old: ", "x", "  // ", "/* ", "<!-- ", "REM CA=", `// "`, `// "ca": "`,
-}
 
 func write(t *testing.T, content string) string {
 	t.Helper()
@@ -23,115 +20,113 @@ func write(t *testing.T, content string) string {
 	return file
 }
 
-func oneLine(text string) string { return strings.ReplaceAll(text, "\n", `\n`) }
+func crlf(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") }
 
-func TestPrefixDisablesCA(t *testing.T) {
+func utf16(text string) string {
+	var encoded []byte
+	for _, r := range "\ufeff" + text {
+		encoded = binary.LittleEndian.AppendUint16(encoded, uint16(r))
+	}
+	return string(encoded)
+}
+
+func TestFilesAsEditorsSaveThem(t *testing.T) {
+	first := servertest.NewCA(t)
+	second := servertest.NewCA(t)
+	want := first.Pool()
+	want.AppendCertsFromPEM(second.CertPEM)
+	cert, key := first.Issue(t)
+
+	for name, join := range map[string]func(a, b string) string{
+		"plain":                     func(a, b string) string { return a + b },
+		"in reverse order":          func(a, b string) string { return b + a },
+		"CRLF":                      func(a, b string) string { return crlf(a + b) },
+		"byte order mark":           func(a, b string) string { return "\ufeff" + a + b },
+		"byte order mark per block": func(a, b string) string { return crlf("\ufeff" + a + "\ufeff" + b) },
+		"UTF-16":                    func(a, b string) string { return utf16(crlf(a + b)) },
+		"no final line break":       func(a, b string) string { return a + strings.TrimSpace(b) },
+		"text between the blocks":   func(a, b string) string { return "subject=CN=a\n" + a + "\n# b\n" + b },
+	} {
+		pool, ignored, err := CertPool(write(t, join(string(first.CertPEM), string(second.CertPEM))))
+		if err != nil || ignored != 0 || !pool.Equal(want) {
+			t.Errorf("%s: CertPool ignored %d blocks, error = %v, want both CAs", name, ignored, err)
+		}
+
+		file := write(t, join(string(cert), string(key)))
+		if _, err := KeyPair(file, file); err != nil {
+			t.Errorf("%s: KeyPair error = %v, want nil", name, err)
+		}
+	}
+}
+
+// invalidForms damage or disable a block.
+var invalidForms = map[string]func(block string) string{
+	"after //":    func(block string) string { return "// " + block },
+	"after NAME=": func(block string) string { return "CA=" + block },
+	"in quotes":   func(block string) string { return `"` + strings.TrimSpace(block) + "\"\n" },
+	"indented":    func(block string) string { return "  " + strings.ReplaceAll(block, "\n", "\n  ") + "\n" },
+	"on one line": func(block string) string { return strings.ReplaceAll(block, "\n", `\n`) + "\n" },
+	"truncated":   func(block string) string { return block[:100] + "\n" },
+	"corrupt":     func(block string) string { return strings.Replace(block, "\nMI", "\nXX", 1) },
+}
+
+// The count causes a warning at startup.
+func TestInvalidCAIsIgnoredAndCounted(t *testing.T) {
 	ca := servertest.NewCA(t)
-	current, retired := string(ca.CertPEM), string(servertest.NewCA(t).CertPEM)
+	valid := string(ca.CertPEM)
+	other := string(servertest.NewCA(t).CertPEM)
 
-	for _, prefix := range disablingPrefixes {
-		for name, bundle := range map[string]string{
-			"first":    prefix + retired + current,
-			"last":     current + prefix + retired,
-			"CRLF":     strings.ReplaceAll(current+prefix+retired, "\n", "\r\n"),
-			"one line": oneLine(current + prefix + retired),
-		} {
-			pool, _, err := CertPool(write(t, bundle))
-			if err != nil || !pool.Equal(ca.Pool()) {
-				t.Errorf("prefix %q, %s: error = %v, want a pool with only the current CA", prefix, name, err)
+	for name, damage := range invalidForms {
+		for _, bundle := range []string{valid + damage(other), damage(other) + valid} {
+			pool, ignored, err := CertPool(write(t, bundle))
+			if err != nil || ignored != 1 || !pool.Equal(ca.Pool()) {
+				t.Errorf("%s: CertPool ignored %d blocks, error = %v, want 1, and only the valid CA", name, ignored, err)
 			}
 		}
 	}
 }
 
-// The count causes a warning at startup, which helps if the prefix is an accident.
-func TestDisabledCACountsAsSkipped(t *testing.T) {
-	cert := string(servertest.NewCA(t).CertPEM)
-	for prefix, want := range map[string]int{"// ": 1, "# ": 0} {
-		if _, skipped, err := CertPool(write(t, cert+prefix+cert)); err != nil || skipped != want {
-			t.Errorf("prefix %q: skipped = %d, error = %v, want %d and nil", prefix, skipped, err, want)
-		}
-	}
-}
-
-func TestCopiedSyntaxDisablesNoCA(t *testing.T) {
-	a, b := string(servertest.NewCA(t).CertPEM), string(servertest.NewCA(t).CertPEM)
-	want, _, err := CertPool(write(t, a+b))
-	verify.NoError(t, err)
-
-	for name, bundle := range map[string]string{
-		"text on its own line": "subject=CN=a\n" + a + "// b\n" + b,
-		"no line break":        strings.TrimSpace(a) + b,
-		"indented":             "\t " + a + "\u00a0" + b,
-		"byte order marks":     "\ufeff" + a + "\ufeff" + b,
-		"echo -e":              "-e " + a + "-e " + b,
-		"variables":            "CA=" + a + `export NEXT_CA="` + oneLine(b) + `"`,
-		"quotes":               `'` + a + `' “` + b + `”`,
-		"YAML":                 `ca.crt: "` + oneLine(a+b) + `"`,
-		"JSON array":           `["` + oneLine(a) + `", "` + oneLine(b) + `"]`,
-		"JSON object":          `{"id":1,"tls":{"ca":"` + oneLine(a) + `","chain":["` + oneLine(b) + `"]}}`,
-		"indented JSON":        "{\n  \"a\": \"" + oneLine(a) + "\",\n  \"b\": \"" + oneLine(b) + "\"\n}",
-	} {
-		file := write(t, bundle)
-		if pool, skipped, err := CertPool(file); err != nil || skipped > 0 || !pool.Equal(want) {
-			t.Errorf("%s: CertPool skipped %d, error = %v, want both CAs", name, skipped, err)
-		}
-		if pool, err := StrictCertPool(file); err != nil || !pool.Equal(want) {
-			t.Errorf("%s: StrictCertPool error = %v, want both CAs", name, err)
-		}
-	}
-}
-
-func TestPrefixBeforeTheOnlyCA(t *testing.T) {
+func TestCommentedOutCAIsIgnoredSilently(t *testing.T) {
 	ca := servertest.NewCA(t)
-	_, key := ca.Issue(t)
+	retired := string(servertest.NewCA(t).CertPEM)
 
-	for _, rest := range []string{"", string(key)} {
-		file := write(t, "Certificate: "+string(ca.CertPEM)+rest)
-		if pool, _, err := CertPool(file); err != nil || !pool.Equal(ca.Pool()) {
-			t.Errorf("CertPool error = %v, want a pool with the CA", err)
-		}
-		if _, err := StrictCertPool(file); err == nil || !strings.Contains(err.Error(), "before -----BEGIN") {
-			t.Errorf("StrictCertPool error = %v, want one that names the prefix as the cause", err)
-		}
-	}
-
-	if _, _, err := CertPool(write(t, "# "+string(ca.CertPEM))); err == nil {
-		t.Error("CertPool of a comment: error = nil, want an error")
-	}
-}
-
-func TestKeyPairWithPrefixes(t *testing.T) {
-	ca := servertest.NewCA(t)
-	issue := func() (cert, key string) {
-		certPEM, keyPEM := ca.Issue(t)
-		return string(certPEM), string(keyPEM)
-	}
-	cert, key := issue()
-	oldCert, oldKey := issue()
-	want, _ := pem.Decode([]byte(cert))
-
-	for name, content := range map[string]string{
-		"a disabled pair":                      "// " + oldCert + "// " + oldKey + cert + key,
-		"a disabled certificate":               "// " + oldCert + cert + key,
-		"a prefix before the only certificate": "Certificate: " + cert + key,
-		"a prefix before the only key":         cert + "Key: " + key,
-	} {
-		file := write(t, content)
-		pair, err := KeyPair(file, file)
-		if err != nil || !slices.EqualFunc(pair.Certificate, [][]byte{want.Bytes}, slices.Equal) {
-			t.Errorf("%s: got %d certificates, error = %v, want only the current one", name, len(pair.Certificate), err)
+	for _, comment := range []string{"#" + retired, "# " + strings.ReplaceAll(retired, "\n", "\n# ") + "\n"} {
+		pool, ignored, err := CertPool(write(t, comment+string(ca.CertPEM)))
+		if err != nil || ignored != 0 || !pool.Equal(ca.Pool()) {
+			t.Errorf("CertPool ignored %d blocks, error = %v, want 0, and only the current CA", ignored, err)
 		}
 	}
 }
 
-func TestKeyPairKeepsChainAfterPrefix(t *testing.T) {
-	ca := servertest.NewCA(t)
-	cert, key := ca.Issue(t)
-	file := write(t, string(cert)+"issuing_ca: "+string(ca.CertPEM)+string(key))
+func TestUnusableFileIsNamed(t *testing.T) {
+	cert, key := servertest.NewCA(t).Issue(t)
+	certFile := write(t, string(cert))
+	keyFile := write(t, string(key))
 
-	pair, err := KeyPair(file, file)
-	if err != nil || len(pair.Certificate) != 2 {
-		t.Errorf("got %d certificates, error = %v, want the certificate and its issuer", len(pair.Certificate), err)
+	check := func(name string, damage func(block string) string) {
+		badCert := write(t, damage(string(cert)))
+		badKey := write(t, damage(string(key)))
+		wantNamed := func(what string, err error, file string) {
+			if !strings.Contains(fmt.Sprint(err), file) {
+				t.Errorf("%s, %s: error = %v, want one that names the file", what, name, err)
+			}
+		}
+
+		_, _, err := CertPool(badCert)
+		wantNamed("CA", err, badCert)
+		_, err = KeyPair(badCert, keyFile)
+		wantNamed("certificate", err, badCert)
+		_, err = KeyPair(certFile, badKey)
+		wantNamed("key", err, badKey)
 	}
+
+	for name, damage := range invalidForms {
+		check(name, damage)
+	}
+	check("empty", func(string) string { return "" })
+	check("commented out", func(block string) string { return "# " + block })
+	check("DER", func(block string) string {
+		decoded, _ := pem.Decode([]byte(block))
+		return string(decoded.Bytes)
+	})
 }

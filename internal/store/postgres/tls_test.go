@@ -173,19 +173,6 @@ func TestCertificatesFromACAThatTheSystemTrusts(t *testing.T) {
 	}
 }
 
-func TestDisabledCAIsNeverTrusted(t *testing.T) {
-	current, retired := servertest.NewCA(t), "// "+string(servertest.NewCA(t).CertPEM)
-	const url = "postgres://u@h/d?sslmode=verify-full&sslrootcert="
-
-	config, _, err := parseURL(url + newPEM(t, retired+string(current.CertPEM)))
-	if err != nil || !config.ConnConfig.TLSConfig.RootCAs.Equal(current.Pool()) {
-		t.Errorf("beside another CA: error = %v, want only the other CA to be trusted", err)
-	}
-	if _, _, err := parseURL(url + newPEM(t, retired)); !strings.Contains(fmt.Sprint(err), "before -----BEGIN") {
-		t.Errorf("as the only CA: error = %v, want one that names the prefix as the cause", err)
-	}
-}
-
 func TestClientCertificates(t *testing.T) {
 	t.Parallel()
 	ca := servertest.NewCA(t)
