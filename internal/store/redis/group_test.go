@@ -275,6 +275,28 @@ func TestGroupSurvivesSlotMigration(t *testing.T) {
 	}
 }
 
+// A group with waiters and a recent release uses every key that stores data. A script that ran
+// during a migration would fail halfway, at the first use of a key that it has deleted.
+func TestGroupWithWaitersSurvivesSlotMigration(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.ClusterConfig{Replicas: -1}.StartCluster(t)
+	s := open(t, Config{Kind: Cluster}, cluster.Nodes...)
+
+	for _, migrated := range [][]string{nil, s.claimKeys("k", store.Shared)} {
+		reader := join(t, s, store.Shared)
+		mustRelease(t, join(t, s, store.Shared), 0)
+		writer := enqueue(t, s)
+
+		migration := beginMigration(cluster)
+		migration.Keys(migrated...)
+		mustRelease(t, reader, 0)
+		migration.End()
+
+		mustAcquire(t, writer)
+		mustRelease(t, writer, 0)
+	}
+}
+
 // If its first waiter changes often, a sidecar never polls. Its other requests must keep
 // the remaining waiters in the queue.
 func TestDepartingWaiterShowsThatItsProcessIsAlive(t *testing.T) {

@@ -11,6 +11,9 @@ import (
 
 // While a slot migrates, Redis Cluster rejects a call with several keys unless all of
 // them exist on one node. No lock is granted then, and claims use one key at a time.
+//
+// A script that Redis did accept would fail halfway, at the first use of a key that it has
+// deleted. The keys of a lock therefore include P#absent:{L}, which never exists.
 
 // groupMarker is GROUP_MARKER in lua/prelude/base.lua.
 const groupMarker = "locksidecar:group"

@@ -67,7 +67,7 @@ end
 -- The server may have lost the lock or its record, or have recorded a lower fence.
 local record = redis.call('HMGET', record_key, 'token', 'fence', 'released')
 local recorded_token, recorded_fence, released_token = unpack(record)
-if released_token == token_end or released_token == token then
+if released_token == token_end then
   return {id, now, 'gone'}
 end
 
