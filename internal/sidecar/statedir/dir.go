@@ -118,7 +118,6 @@ func (d *Dir) open() (saved locker.Saved, err error) {
 		d.cfg.Log.Warn("the state directory is not in memory: secret lock tokens may be written to disk", "dir", d.cfg.Dir)
 	}
 
-	_ = os.Remove(d.path("reserve")) // left by version 0.1.0
 	if err := d.reserve(); err != nil && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return saved, err
 	}

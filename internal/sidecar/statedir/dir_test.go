@@ -168,9 +168,6 @@ func TestRecordsSurviveRestarts(t *testing.T) {
 func TestCloseRemovesTokensOfReleasedLocks(t *testing.T) {
 	dir := crashAfter(t)
 	kept := held(2)
-	if err := os.WriteFile(filepath.Join(dir, subdirectory, "reserve"), nil, 0o600); err != nil { // left by version 0.1.0
-		t.Fatal(err)
-	}
 	d, _ := newFixture(dir).open(t)
 	write(t, d, held(1), kept, done(1))
 	d.Close()

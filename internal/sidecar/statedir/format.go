@@ -33,7 +33,7 @@ type header struct {
 
 type floor struct {
 	locker.Floor
-	UnixMicro store.Fence `json:"unix_micro,omitempty"` // the store's clock; written by version 0.1.0
+	UnixMicro store.Fence `json:"unix_micro,omitempty"` // the store's clock; only read, from files of version 0.1.0
 }
 
 type grant struct {

@@ -195,6 +195,6 @@ func (q *queue) lowestUniqueBase(e *entry, r *reading) int64 {
 		}
 	}
 
-	// Earlier versions store any number, so round up.
+	// The stored base can be any number, so round up.
 	return roundUpToStep(r.base.value) + skip
 }

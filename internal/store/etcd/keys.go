@@ -21,7 +21,7 @@ import (
 //
 // Any other key under KEY/ has the limit 1. An entry contains a [value], with the claim's secret
 // token and the random ID of its sidecar process. Its format field is absent in a minimum hold,
-// and in the entries of older sidecars. Its base is written with the grant, or recordDelay later.
+// and in the entries of earlier formats. Its base is written with the grant, or recordDelay later.
 
 // Slashes are escaped, because an entry of the lock a/b would otherwise also count as
 // an entry of the lock "a".
@@ -58,8 +58,8 @@ type value struct {
 	// Ended marks a tombstone, which blocks the lock without a holder: min_hold or broken.
 	Ended store.LockState `json:"ended,omitempty"`
 
-	// Until is the end of a minimum hold by the releasing sidecar's wall clock. Version
-	// 0.2.0 neither writes nor reads it, and waits for the lease to expire.
+	// Until is the end of a minimum hold by the releasing sidecar's wall clock. A minimum
+	// hold of format 1 lacks it, and ends with its lease.
 	Until time.Time `json:"until,omitzero"`
 }
 

@@ -14,8 +14,7 @@ import (
 // An entry is named <dir><holder>/<process>/<n>. Unless it is exclusive, "#limit=<limit>/"
 // precedes the holder.
 //
-// The limit is part of the name for two reasons. A transaction can select entries by limit,
-// and version 0.2.0 cannot drop the limit when it rewrites the value to break a lock.
+// The limit is part of the name, so that a transaction can select entries by limit.
 const limitMarker = "#limit="
 
 // limitDir returns the common prefix of a lock's entries with the given limit.

@@ -11,8 +11,7 @@ import (
 // become slow, the reminder shows that in time. A semaphore's waiter with a lower limit counts as
 // a writer.
 //
-// Questions and reminders are entries of Record.Alive with these lengths. Version 0.5.0 answers
-// them too, because it replaces an entry that has less than half of processTimeout left.
+// Questions and reminders are entries of Record.Alive with these lengths.
 const (
 	askedTimeout    = 4 * time.Minute
 	remindedTimeout = 3 * time.Minute
@@ -96,7 +95,7 @@ func (s *step) checkWritersAhead(me Waiter) {
 			}
 		case s.isReminded(process), s.isAsked(process) && age > remindAfter:
 			s.ask(process, remindedTimeout)
-		case entry.For != processTimeout.Microseconds(): // it is asked, or sends heartbeats as 0.4.0 does
+		case s.isAsked(process): // it still has time to answer
 		case age > proofInterval || me.Ticket > entry.End-entry.For:
 			s.ask(process, askedTimeout)
 		}

@@ -130,7 +130,7 @@ func TestClaimThatMayHaveHadMajorityIsNotRefused(t *testing.T) {
 	})
 }
 
-// Version 0.1.0 stored the claim's token without an attempt number.
+// Redis format 1 stores the claim's token without an attempt number.
 func TestTokenWithoutAttemptNumberIsRenewedAndReleased(t *testing.T) {
 	withNodes(t, 3, func(t *testing.T, p *process) {
 		token := store.NewToken("pod")

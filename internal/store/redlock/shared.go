@@ -68,8 +68,8 @@ func (c *claim) raiseSharedFence(p *poll) {
 		return
 	}
 
-	// Rounds keep failing only if other claims take their fences from every node, as earlier
-	// versions do. Those fences follow the clock, so allow for the time of a round.
+	// Rounds keep failing only if the other nodes issue fences meanwhile, to writers or to
+	// readers with another head. Those fences follow the clock, so allow for the time of a round.
 	c.fenceRetries++
 	if c.fenceRetries > plainFenceRetries {
 		round := time.Since(p.start)

@@ -154,7 +154,7 @@ func TestExpiredReaderGetsANewFence(t *testing.T) {
 	})
 }
 
-// An earlier version lets each node issue a reader's fence, and retries until a majority agrees.
+// Between two rounds, the nodes can have different fences for one reader.
 func TestHoldersOmitFenceOfReaderUntilMajorityAgrees(t *testing.T) {
 	withNodes(t, 3, func(t *testing.T, p *process) {
 		spec := store.ClaimSpec{Key: key, TTL: ttl, Limit: store.Shared, Token: store.NewToken("pod")}
@@ -167,8 +167,8 @@ func TestHoldersOmitFenceOfReaderUntilMajorityAgrees(t *testing.T) {
 	})
 }
 
-// Readers of an earlier version take their fences from every node.
-func TestReaderIsNotStarvedByReadersOfEarlierVersion(t *testing.T) {
+// Each node issues the fences of the readers whose head it is.
+func TestReaderIsNotStarvedByReadersWithOtherHeads(t *testing.T) {
 	verify.InVirtualTime(t, func(t *testing.T) {
 		servers := []*memory.Server{memory.NewServer(now, time.Now), memory.NewServer(now, time.Now), memory.NewServer(now, time.Now)}
 		p := newProcess(t, servers, 0)
@@ -182,7 +182,7 @@ func TestReaderIsNotStarvedByReadersOfEarlierVersion(t *testing.T) {
 		go func() {
 			for ctx.Err() == nil {
 				for _, server := range servers {
-					c := server.Store("old").Claim(store.ClaimSpec{Key: key, TTL: ttl, Limit: store.Shared})
+					c := server.Store("rival").Claim(store.ClaimSpec{Key: key, TTL: ttl, Limit: store.Shared})
 					if result, _ := c.Acquire(ctx, 0); result.Fence > 0 {
 						rivalGrants.Add(1)
 					}
@@ -192,7 +192,7 @@ func TestReaderIsNotStarvedByReadersOfEarlierVersion(t *testing.T) {
 			}
 		}()
 		p.mustRead()
-		verify.AtLeast(t, "grants to earlier readers meanwhile", int(rivalGrants.Load()), 30)
+		verify.AtLeast(t, "grants to other readers meanwhile", int(rivalGrants.Load()), 30)
 	})
 }
 

@@ -20,8 +20,8 @@ func attemptToken(claim store.Token, waits bool, n int) store.Token {
 	return store.TokenFromStore(claim.Reveal() + separator + strconv.Itoa(n))
 }
 
-// parseToken reverses attemptToken. Any other value, such as one that another
-// program or version 0.1.0 wrote, is returned unchanged, with n = 0.
+// parseToken reverses attemptToken. Any other value, such as another program's or a token
+// of Redis format 1, which has no attempt number, is returned unchanged, with n = 0.
 func parseToken(stored store.Token) (claim store.Token, waits bool, n uint64) {
 	value := stored.Reveal()
 	dot := strings.LastIndexByte(value, '.')
