@@ -9,8 +9,8 @@
 # the next release after that, choose a supported version, and list the GODEBUG settings that it
 # has removed (https://go.dev/doc/godebug#history). Then decide how to protect the applications
 # that set them: keep their GODEBUG away from our binary, or tell their owners in
-# docs/operate/upgrading.md to remove those values first. The second way is an exception to the
-# promise in docs/compatibility.md#between-releases.
+# docs/operate/upgrading.md to remove those values first. The second way breaks programs, which
+# docs/compatibility.md#between-releases allows only where users gain.
 #
 # The GitHub workflow reads its Go version from the next line. It names no patch release, so that
 # each build gets the newest security fixes. The tested versions in

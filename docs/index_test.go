@@ -6,9 +6,6 @@ import (
 	"testing"
 )
 
-// movedPages only point to their new location, because released versions print their URLs.
-var movedPages = []string{"install.md"}
-
 func TestIndexListsEveryPage(t *testing.T) {
 	links := captures(`\]\(([^)#]+)`, readFile(t, "docs/README.md"))
 
@@ -18,9 +15,8 @@ func TestIndexListsEveryPage(t *testing.T) {
 			continue
 		}
 
-		got := slices.Contains(links, page)
-		if want := !slices.Contains(movedPages, page); got != want {
-			t.Errorf("docs/README.md lists %s = %v, want %v", page, got, want)
+		if !slices.Contains(links, page) {
+			t.Errorf("docs/README.md does not list %s", page)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestExamplesOfMaxHoldSayThatItEndsHealthyWork(t *testing.T) {
 
 	examples := 0
 	for name, text := range readFiles(t, ".md", ".yaml", ".sh", ".txt") {
-		if name == "CHANGELOG.md" || regexp.MustCompile(`^(test|e2e)/|/ci/`).MatchString(name) {
+		if regexp.MustCompile(`^(test|e2e)/|/ci/`).MatchString(name) {
 			continue
 		}
 		if shown := example.FindString(text); shown != "" {

@@ -8,10 +8,8 @@ func TestExamplesUseTheDefaultRedisDatabase(t *testing.T) {
 	const setsDatabase = `((?:LOCKSIDECAR_REDIS_DB(?:=|: |,?\s+value: )|redis\.db=)["']?[1-9]\d*)`
 
 	for name, text := range readFiles(t, ".md", ".yaml", ".service") {
-		if name != "CHANGELOG.md" {
-			for _, setting := range captures(setsDatabase, text) {
-				t.Errorf("%s has %s, want the default database", name, setting)
-			}
+		for _, setting := range captures(setsDatabase, text) {
+			t.Errorf("%s has %s, want the default database", name, setting)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func TestJobBlocksFailWithoutTheirSettings(t *testing.T) {
 	}
 }
 
-// The manual of 0.9.12 gave a host's sidecar a key prefix, and its job none. The reader pastes
+// The settings file has a key prefix, and the existing job has none. The reader pastes
 // blocks into a shell, which continues after an error.
 func TestPastedBlocksKeepThePrefixOfAnExistingJob(t *testing.T) {
 	t.Parallel()

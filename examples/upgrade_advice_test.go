@@ -1,8 +1,6 @@
 package examples
 
 import (
-	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -12,73 +10,36 @@ import (
 
 const upgradePage = "docs/operate/upgrading.md"
 
-// A plain with statement would block the event loop while another task holds the lock.
-func TestAdviceForAnAsyncContextManager(t *testing.T) {
+// Each replacement of a removed flag must repeat a failed run, and skip the command after a success.
+func TestReplacementsOfRemovedFlags(t *testing.T) {
 	t.Parallel()
-	statement := findAll(t, upgradePage, "`@asynccontextmanager`, use `(.*?)`")[0][1]
-	const program = `import asyncio, contextlib, locksidecar
-locks, working = locksidecar.Client(), []
+	rows := findAll(t, upgradePage, "(?m)^\\| `--(?:every|once)[^|]*\\| `(.*?)`")
+	verify.AtLeast(t, "rows", len(rows), 4)
 
-@contextlib.asynccontextmanager
-async def locked():
-    %s locks.lock("report", wait=10):
-        yield
+	for _, row := range rows {
+		// With a yearly tick, no new one begins during the test. Every start is then late, so it must be quiet.
+		flags := strings.NewReplacer("0 3 * * *'", "@yearly' --quiet", "0 * * * *'", "@yearly' --quiet").Replace(row[1])
+		term := newTerminal(t, sidecartest.Start(t))
+		start := "exec locksidecar exec " + flags + " report -- sh -c "
 
-async def task(number):
-    async with locked():
-        working.append(number)
-        await asyncio.sleep(0.05)
-        print("workers:", len(working))
-        working.remove(number)
-
-async def main():
-    await asyncio.gather(*map(task, range(5)))
-
-asyncio.run(main())`
-
-	tasks := startProgram(newTerminal(t, sidecartest.Start(t)), "python", fmt.Sprintf(program, statement))
-	verify.Equal(t, "output of five tasks", tasks.WantExit(0).Stdout.String(), strings.Repeat("workers: 1\n", 5))
+		term.start(start + "'exit 3'").WantExit(3)
+		term.start(start+"'echo working'").WantExit(0, "working")
+		term.start(start + "'exit 3'").WantExit(0)
+	}
 }
 
-// Like a library's once, the command must run different IDs in parallel, and each of them once.
-func TestAdviceToReplaceOnceWithExec(t *testing.T) {
+func TestSlidingWindowEndsAfterKeep(t *testing.T) {
 	t.Parallel()
-	flags := findAll(t, upgradePage, "with `(--id.*?)` in place of `once`")[0][1]
+	line := findAll(t, "docs/running-once.md", `(?m)^locksidecar exec .*--keep 10m .*`)[0][0]
 	term := newTerminal(t, sidecartest.Start(t))
-	startRun := func(id, options, work string) *sidecartest.Process {
-		return term.start(fmt.Sprintf("exec locksidecar exec %s %s send-invoice -- sh -c %s", strings.Replace(flags, "ID", id, 1), options, shellQuote(work)))
+	works := func(line string) bool {
+		return strings.Contains(term.start(line).WantExit(0).Stdout.String(), "working")
 	}
 
-	first := startRun("1", "", "echo working; until [ -e finish ]; do sleep 0.05; done")
-	first.Await("working")
-	startRun("2", "--nonblock", "echo parallel").WantExit(0, "parallel")
-	startRun("1", "--nonblock", "true").WantExit(75)
+	verify.Equal(t, "the first start works", works(line), true)
+	verify.Equal(t, "the second start works", works(line), false)
 
-	term.save("finish", "")
-	first.WantExit(0)
-	startRun("1", "", "exit 3").WantExit(0, "skipped")
-}
-
-func TestManifestsHaveWhatTheUpgradeStepNames(t *testing.T) {
-	step := findAll(t, upgradePage, "Both `deployment.yaml` files, .*")[0][0]
-	verify.Contains(t, "the step", step, "`--signal-command-only`")
-
-	for _, name := range []string{"deployment", "kustomize/deployment", "statefulset", "without-chart", "leader-service"} {
-		findAll(t, "examples/kubernetes/"+name+".yaml", `(?s)exec, --signal-command-only, .*- -ec\n.*\n +exec \w`)
-	}
-}
-
-// Without the token, the repetition releases the lock of the next worker on that sidecar.
-func TestAdviceToRepeatADelete(t *testing.T) {
-	t.Parallel()
-	parameter := findAll(t, upgradePage, "\\[Repeat a DELETE\\][^|]*?`(\\w+)`")[0][1]
-	sidecar := sidecartest.Start(t)
-
-	token := regexp.MustCompile(`"fencing_token":(\d+)`).FindStringSubmatch(sidecar.Must(201, "POST", "/locks/report", ""))[1]
-	release := "/locks/report?" + parameter + "=" + token
-	sidecar.Must(204, "DELETE", release, "")
-
-	sidecar.Must(201, "POST", "/locks/report", "")
-	sidecar.Do("DELETE", release, "")
-	sidecar.Must(200, "GET", "/locks/report", "")
+	short := strings.NewReplacer("10m", "1s", " cache ", " other ").Replace(line)
+	verify.Equal(t, "the first start with a short window works", works(short), true)
+	verify.Eventually(t, "a later start works", func() bool { return works(short) })
 }

@@ -10,10 +10,9 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-const guardChangeSteps = "docs/deploy/stores/redis.md#change-or-turn-off-the-restart-guard"
+const guardChangeSteps = "docs/deploy/stores/redis-administration.md#change-or-turn-off-the-restart-guard"
 
-// Of the steps that the test follows, the first two turn the guard off. At
-// each step, a running sidecar holds a lock.
+// The first two steps turn the guard off. At each step, a running sidecar holds a lock.
 func TestRestartGuardIsChangedWithoutDowntime(t *testing.T) {
 	onEachGuardedStore(t, func(t *testing.T, g guardedStore) {
 		start := func(guard, ttl string) pod {
