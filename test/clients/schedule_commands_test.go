@@ -5,8 +5,9 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// otherCommands moves a job from a schedule to a crontab and back, with the commands of a binary.
-func otherCommands(t *trial, binary string) {
+// otherCommands moves a job from a schedule to a crontab and back.
+func otherCommands(t *trial) {
+	binary := sidecartest.Binary(t)
 	s := startWithDueTick(t)
 	command := func(args ...string) *sidecartest.Process {
 		return sidecartest.Launch(t, sidecartest.Command(t, binary, []string{"URL=" + s.URL}, args...))

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
-	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -166,9 +165,4 @@ func wrongToken(t *trial) {
 	r := t.startReplica(replicaConfig{url: s.URL, key: job, cron: yearly, env: env})
 	r.wantError("token")
 	verify.Equal(t, "number of messages with the token", r.logged("api-token-0123456789"), 0)
-}
-
-func oldSidecar(t *trial) {
-	old := sidecartest.Serve(t, binaryWithoutSchedules(t), "REDIS_MODE=memory")
-	t.startReplica(replicaConfig{url: old.URL, key: job, cron: yearly}).wantError("0.7.0", "upgrade")
 }

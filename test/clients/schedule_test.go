@@ -3,11 +3,9 @@ package clients
 import (
 	"fmt"
 	"net/http"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -34,7 +32,6 @@ var scheduleScenarios = []struct {
 	{"attempts_are_shared", attemptsAreShared},
 	{"stop_during_start_of_attempt", stopDuringStartOfAttempt},
 	{"start_is_unconfirmed", startIsUnconfirmed},
-	{"sidecar_without_attempts", sidecarWithoutAttempts},
 
 	// Work that takes too long gives up its tick, and finished work is not repeated.
 	{"hangs", func(t *trial) { hangs(t, "hang") }},
@@ -62,7 +59,6 @@ var scheduleScenarios = []struct {
 	// A mistake ends the call at once.
 	{"invalid_arguments", invalidArguments},
 	{"wrong_token", wrongToken},
-	{"old_sidecar", oldSidecar},
 
 	// A stop starts no run, and interrupts none.
 	{"stop_during_run", stopDuringRun},
@@ -71,8 +67,7 @@ var scheduleScenarios = []struct {
 	{"cancel", cancelRun},
 
 	// The job is one of exec --cron.
-	{"other_commands", func(t *trial) { otherCommands(t, sidecartest.Binary(t)) }},
-	{"released_commands", func(t *trial) { otherCommands(t, binaryWithoutSchedules(t)) }},
+	{"other_commands", otherCommands},
 }
 
 // replicaPrograms are the clients and the command. The source of the command is its work.
@@ -99,20 +94,6 @@ func TestSchedule(t *testing.T) {
 			}
 		})
 	}
-}
-
-var (
-	buildWithoutAttempts  = sync.OnceValues(sidecartest.ReleaseOf("0.7.0").Build)
-	buildWithoutSchedules = sync.OnceValues(sidecartest.ReleaseOf("0.6.0").Build)
-)
-
-// binaryWithoutSchedules returns the last release that has no schedules.
-func binaryWithoutSchedules(t *trial) string {
-	path, err := buildWithoutSchedules()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // job is the key of the scenarios.

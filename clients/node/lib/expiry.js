@@ -1,6 +1,6 @@
 'use strict';
 
-/** @typedef {import('./validity').Message & { state?: string, max_hold_ms?: number, held_for_ms?: number, ttl_ms?: number }} Message */
+/** @typedef {import('./grant').GrantMessage} Message */
 
 /**
  * Finds out why a validity is going to end. The client's timer fires before the sidecar names
@@ -35,7 +35,7 @@ class ExpiryCause {
 
   /** A validity that max_hold has capped ends up to TTL/12 before it. TTL/10 allows for rounding. */
   reachesMaxHold() {
-    const { max_hold_ms: maxHold = 0, held_for_ms: heldFor = 0, valid_for_ms: validFor, ttl_ms: ttl = 0 } = this.latest;
+    const { max_hold_ms: maxHold, held_for_ms: heldFor, valid_for_ms: validFor, ttl_ms: ttl } = this.latest;
     return maxHold > 0 && maxHold - (heldFor + validFor) <= ttl / 10;
   }
 }

@@ -46,11 +46,11 @@ class Validity {
 }
 
 /**
- * Returns the time of a message on the sidecar's clock, or 0 if it has no validity.
+ * Returns the time of a message on the sidecar's clock.
  * @param {Message} message
  */
 function sidecarTime(message) {
-  return message.valid_until_boottime_ms - message.valid_for_ms || 0;
+  return message.valid_until_boottime_ms - message.valid_for_ms;
 }
 
 module.exports = { MAX_DRIFT, Validity, sidecarTime };

@@ -102,7 +102,8 @@ class TestingTest(unittest.TestCase):
 
 class ErrorTest(unittest.TestCase):
     def test_error_can_cross_a_process_pool(self):
-        error = pickle.loads(pickle.dumps(from_response(409, {"code": "held", "holder": {"pod": "web-0"}})))
+        holder = {"pod": "web-0", "note": "", "since": None}
+        error = pickle.loads(pickle.dumps(from_response(409, {"code": "held", "holder": holder})))
         self.assertIsInstance(error, locksidecar.LockHeld)
         self.assertEqual((error.code, error.holder.pod), ("held", "web-0"))
 

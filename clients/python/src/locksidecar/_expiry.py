@@ -20,14 +20,14 @@ class ExpiryCause:
         self._latest = data
 
     def name(self) -> str:
-        has_other_cause = self._latest.get("state") == "at_risk" or self._latest.get("max_hold_ms")
+        has_other_cause = self._latest["state"] == "at_risk" or self._latest["max_hold_ms"]
         if self._shortened or (self._draining and not has_other_cause):
             return "shutdown"
         return "max_hold" if self._reaches_max_hold() else "expired"
 
     def _reaches_max_hold(self) -> bool:
         """A validity that max_hold has capped ends up to TTL/12 before it. TTL/10 allows for rounding."""
-        max_hold: int = self._latest.get("max_hold_ms", 0)
-        ends_after: int = self._latest.get("held_for_ms", 0) + self._latest["valid_for_ms"]
-        ttl: int = self._latest.get("ttl_ms", 0)
+        max_hold: int = self._latest["max_hold_ms"]
+        ends_after: int = self._latest["held_for_ms"] + self._latest["valid_for_ms"]
+        ttl: int = self._latest["ttl_ms"]
         return max_hold > 0 and max_hold - ends_after <= ttl / 10

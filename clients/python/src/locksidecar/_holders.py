@@ -27,8 +27,8 @@ class Holders:
 
 
 def parse_holder(data: dict[str, Any]) -> Holder:
-    since = datetime.fromisoformat(data["since"]) if data.get("since") else None
-    return Holder(data.get("pod", ""), data.get("note", ""), since, data.get("fencing_token"))
+    since = datetime.fromisoformat(data["since"]) if data["since"] else None
+    return Holder(data["pod"], data["note"], since, data.get("fencing_token"))
 
 
 def parse_holders(data: dict[str, Any]) -> Holders:

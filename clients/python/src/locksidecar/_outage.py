@@ -95,5 +95,5 @@ class Check:
     async def _find_problem(self, deadline: float) -> str:
         """Reads the status, which unlike the holders needs no request to a Kubernetes API server."""
         status = await self._transport.call(self._runtime, "GET", "/?limit=0", deadline)
-        store = status.get("store", "ok")
+        store = status["store"]
         return "" if store == "ok" else f"the sidecar reports a problem with its store: {store}"

@@ -86,7 +86,7 @@ public interface Locks {
    *
    * @param cron an expression such as {@code CRON_TZ=Europe/Berlin 0 3 * * *}, without seconds
    * @throws InvalidRequestException if the key, the expression or an option is invalid
-   * @throws UnavailableException if the sidecar denies access, or is too old
+   * @throws UnavailableException if the sidecar denies access
    */
   default Schedule schedule(String key, String cron, LockOptions options, ScheduledWork work) {
     throw new UnsupportedOperationException(getClass().getName() + " does not implement schedule");
