@@ -48,6 +48,10 @@ var scenarios = []struct {
 	{"cancel_during_grant", cancelDuringGrant},
 	{"many_waiters", manyWaiters},
 
+	// A wait outlasts LOCKSIDECAR_MAX_WAIT, and still ends in time.
+	{"refused_wait_ends", refusedWaitEnds},
+	{"poll_if_waiting_is_disabled", pollIfWaitingIsDisabled},
+
 	// Temporary failures are retried within the wait.
 	{"retry_until_sidecar_starts", retryUntilSidecarStarts},
 	{"retry_429", retry429},

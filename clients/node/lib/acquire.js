@@ -16,30 +16,18 @@ const RESPONSE_TIMEOUT_MS = 15 * 1000;
 /** The longest round trip that measures the sidecar's clock well enough. */
 const PROMPT_RESPONSE_MS = 10;
 const MEASUREMENT_TIMEOUT_MS = 10 * 1000;
-const DEFAULT_MAX_WAIT_MS = 3600 * 1000;
 
-/** Finds a wait that the sidecar accepts: it has a maximum, and some refuse wait=forever. */
-class WaitLimit {
-  constructor() {
-    this.maxMs = Number.MAX_SAFE_INTEGER;
-    this.forever = true;
-  }
-
-  /** @param {number} remainingMs */
-  choose(remainingMs) {
-    if (remainingMs <= this.maxMs) return remainingMs;
-    return this.forever ? Infinity : this.maxMs;
-  }
-
-  /** @param {number} waitMs */
-  refused(waitMs) {
-    if (waitMs === Infinity) {
-      this.forever = false;
-      this.maxMs = Math.min(this.maxMs, DEFAULT_MAX_WAIT_MS);
-    } else {
-      this.maxMs = waitMs < 2000 ? 0 : waitMs / 2;
-    }
-  }
+/**
+ * Returns the wait of the next request. If the sidecar has refused a duration, the client sends
+ * forever and ends the wait itself. With LOCKSIDECAR_MAX_WAIT=0s, the sidecar refuses that too,
+ * and the client polls.
+ * @param {number} remainingMs
+ * @param {number} refusedMs the latest wait that the sidecar has refused, or 0
+ */
+function chooseWait(remainingMs, refusedMs) {
+  if (remainingMs === 0 || refusedMs === Infinity) return 0;
+  if (refusedMs > 0 || remainingMs > Number.MAX_SAFE_INTEGER) return Infinity;
+  return remainingMs;
 }
 
 /**
@@ -54,11 +42,11 @@ async function acquire(settings, key, { waitMs = Infinity, ttlMs, maxHoldMs, not
   const params = { note, limit, shared: shared || undefined, ttl: duration(ttlMs), max_hold: duration(maxHoldMs) };
   const deadline = now() + waitMs;
   const remaining = () => Math.max(deadline - now(), 0);
-  const waitLimit = new WaitLimit();
   const outages = outagesOf(settings);
+  let refusedMs = 0;
 
   for (let failures = 0; ; ) {
-    const wait = waitLimit.choose(remaining());
+    const wait = chooseWait(remaining(), refusedMs);
     const endsHere = wait === Infinity;
     try {
       const grant = await attempt(settings, id, {
@@ -73,7 +61,7 @@ async function acquire(settings, key, { waitMs = Infinity, ttlMs, maxHoldMs, not
       throwIfAborted(signal);
       if (error instanceof LockHeldError || codeOf(error) === 'done') outages.succeeded();
       if (codeOf(error) === 'invalid_wait' && wait > 0) {
-        waitLimit.refused(wait);
+        refusedMs = wait;
         continue;
       }
       if (!isTemporary(error) && !(error instanceof LockHeldError)) throw error;

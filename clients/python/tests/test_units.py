@@ -39,13 +39,13 @@ class ValidityTest(unittest.TestCase):
 
 
 class WaitTest(unittest.TestCase):
-    def test_refused_waits_get_shorter_and_end(self):
+    def test_refused_waits_end_in_polling(self):
         with mock.patch("locksidecar._retry.now", return_value=0):
             wait = Wait(5)
             sent = [wait.next_attempt()[0]]
             while wait.refused():
                 sent.append(wait.next_attempt()[0])
-        self.assertEqual(sent, ["5000ms", "forever", "5000ms", "2500ms", "1250ms", "0ms"])
+        self.assertEqual(sent, ["5000ms", "forever", "0ms"])
 
 
 class SettingsTest(unittest.TestCase):

@@ -9,7 +9,6 @@ FIRST_PAUSE = 0.05
 MAX_PAUSE = 1.0
 CAMPAIGN_PAUSE = 0.25  # after a loss
 RESPONSE_TIMEOUT = 15.0  # in addition to the wait
-DEFAULT_MAX_WAIT = 3600.0
 MAX_EXACT_WAIT = 86400.0  # longer waits are sent as forever
 
 _random = random.SystemRandom()  # leaves the application's seeded sequence alone
@@ -29,13 +28,13 @@ class Wait:
     """The caller's wait, which may be longer than the sidecar's LOCKSIDECAR_MAX_WAIT.
 
     If the sidecar refuses the duration, the client sends forever and ends the wait
-    itself. If it refuses that too, as version 0.3.0 does, the client sends shorter waits.
+    itself. With LOCKSIDECAR_MAX_WAIT=0s, the sidecar refuses that too, and the client polls.
     """
 
     def __init__(self, seconds: float) -> None:
         self._ends_at = now() + seconds
         self._forever = seconds > MAX_EXACT_WAIT
-        self._limit = math.inf  # of one attempt
+        self._polls = False
 
     def remaining(self) -> float:
         return max(self._ends_at - now(), 0)
@@ -46,20 +45,17 @@ class Wait:
         if self._forever and remaining > 0:
             return "forever", self._ends_at
 
-        seconds = min(remaining, self._limit)
+        seconds = 0 if self._polls else remaining
         return f"{math.ceil(seconds * 1000)}ms", now() + seconds + RESPONSE_TIMEOUT
 
     def refused(self) -> bool:
         """Handles invalid_wait, and reports whether there is another way to wait."""
-        if self._limit == 0:
+        if self._polls:
             return False
 
         if self._forever:
             self._forever = False
-            self._limit = DEFAULT_MAX_WAIT
-        elif self._limit == math.inf:
-            self._forever = True
+            self._polls = True
         else:
-            half = min(self._limit, self.remaining()) / 2
-            self._limit = half if half >= 1 else 0
+            self._forever = True
         return True
