@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func errorTypes(t *trial) {
@@ -95,14 +97,25 @@ func apiToken(t *trial) {
 	d.start("lock", "key=k", "wait_ms=forever").want("error", "kind=unavailable", "code=unauthorized")
 
 	// The file is read again, so the token can be rotated.
-	for _, content := range []string{token, token + "\n", "\ufeff" + token + "\r\n"} {
+	for _, content := range []string{token, token + "\n", token + "\r", token + "\r\n", token + "\r\n\n\r\n"} {
 		write(clientFile, content)
 		d.hold("key=k").leave()
 		d.start("holders", "key=k").want("holders", "tokens=")
 	}
 
-	write(clientFile, token+"\r\nX-Other: header")
-	d.start("lock", "key=k").want("error")
+	// The client refuses the same files as the sidecar, without a request or a retry.
+	for name, content := range map[string]string{
+		"no token":          "\n",
+		"a byte order mark": "\ufeff" + token,
+		"UTF-16":            "\xff\xfe" + strings.Join(strings.Split(token, ""), "\x00") + "\x00",
+		"a second line":     token + "\r\nX-Other:header",
+		"a space":           token + " \n",
+		"another alphabet":  token + "é",
+	} {
+		write(clientFile, content)
+		got := d.start("lock", "key=k", "wait_ms=forever").want("error", "code=")
+		verify.Contains(t, "the error for a file with "+name, got.fields["message"], "ASCII")
+	}
 	if output := d.Stdout.String() + d.Stderr.String(); strings.Contains(output, "api-token-0123456789") {
 		t.Error("the driver's output contains an API token")
 	}

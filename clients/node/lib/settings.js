@@ -7,6 +7,8 @@ const { InvalidRequestError, UnavailableError } = require('./errors');
 const { poolsOf } = require('./pool');
 
 const DEFAULT_URL = 'http://127.0.0.1:5625';
+/** What the sidecar accepts. */
+const VALID_TOKEN_FILE = /^([!-~]+)[\r\n]*$/;
 
 /**
  * @typedef {object} Settings
@@ -30,7 +32,7 @@ function loadSettings({ url, token }) {
     pools: poolsOf(target),
     token: () => {
       if (token) return checkToken(token);
-      if (tokenFile) latest = checkToken(readToken(tokenFile, latest));
+      if (tokenFile) latest = readToken(tokenFile, latest);
       return latest;
     },
   };
@@ -54,19 +56,18 @@ function parseAddress(url) {
  * @param {string} previous applies if no file descriptor is free
  */
 function readToken(file, previous) {
-  /** @type {Uint8Array} */
-  let bytes;
+  let content;
   try {
-    bytes = readFileSync(file);
+    content = readFileSync(file, 'utf8');
   } catch (error) {
     if (previous && ['EMFILE', 'ENFILE'].includes(Object(error).code)) return previous;
     throw new UnavailableError({ title: 'cannot read the API token', detail: String(error) });
   }
 
-  let encoding = 'utf-8';
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) encoding = 'utf-16le';
-  if (bytes[0] === 0xfe && bytes[1] === 0xff) encoding = 'utf-16be';
-  return new TextDecoder(encoding).decode(bytes).replace(/[\r\n]\s*$/, ''); // decode drops the BOM
+  const match = VALID_TOKEN_FILE.exec(content);
+  if (match) return match[1];
+  const detail = 'LOCKSIDECAR_API_TOKEN_FILE must contain one line of printable ASCII, without spaces or a byte order mark';
+  throw new UnavailableError({ title: 'invalid API token', detail });
 }
 
 /** @param {string} token */

@@ -6,7 +6,7 @@ declare module 'node:crypto' {
   export function randomUUID(): string;
 }
 declare module 'node:fs' {
-  export function readFileSync(path: string): Uint8Array;
+  export function readFileSync(path: string, encoding: 'utf8'): string;
   export function readSync(fd: number, buffer: Uint8Array, offset: number, length: number, position: null): number;
 }
 declare module 'node:http' {

@@ -1,10 +1,7 @@
 """The parts of the client that need no sidecar."""
 
-import codecs
-import os
 import pickle
 import socket
-import tempfile
 import threading
 import typing
 import unittest
@@ -16,7 +13,6 @@ from locksidecar._errors import from_response
 from locksidecar._response import Response
 from locksidecar._retry import Wait
 from locksidecar._runtime import THREADS, run
-from locksidecar._settings import Token
 
 
 def validity(written_at, valid_for):
@@ -54,14 +50,6 @@ class SettingsTest(unittest.TestCase):
             with self.subTest(url), self.assertRaises(locksidecar.InvalidRequest) as caught:
                 locksidecar.Client(url)
             self.assertNotIn("secret", str(caught.exception))
-
-    def test_token_file_encodings(self):
-        contents = [b"abc\r\n\r\n", codecs.BOM_UTF8 + b"abc", codecs.BOM_UTF16_BE + "abc\r".encode("utf-16-be")]
-        for content in contents:
-            with self.subTest(content), tempfile.NamedTemporaryFile(buffering=0) as file:
-                file.write(content)
-                with mock.patch.dict(os.environ, LOCKSIDECAR_API_TOKEN_FILE=file.name):
-                    self.assertEqual(Token(None).get(), "abc")
 
     def test_invalid_durations(self):
         for options in [{"wait": "30s"}, {"wait": True}, {"ttl": float("nan")}, {"max_hold": float("inf")}]:

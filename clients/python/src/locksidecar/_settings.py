@@ -1,6 +1,5 @@
 """The sidecar's address and API token."""
 
-import codecs
 import os
 import re
 from dataclasses import dataclass
@@ -11,6 +10,7 @@ from ._network import out_of_descriptors, raise_if_from_application
 
 DEFAULT_URL = "http://127.0.0.1:5625"
 VALID_TOKEN = re.compile(r"[ -~]+")
+VALID_TOKEN_FILE = re.compile(rb"([!-~]+)[\r\n]*")  # what the sidecar accepts
 MAX_TOKEN_FILE_SIZE = 65536
 
 
@@ -68,9 +68,12 @@ class Token:
                 return self._last_read  # a release must not need a descriptor
             raise Unavailable(f"cannot read LOCKSIDECAR_API_TOKEN_FILE: {error.strerror}") from None
 
-        encoding = "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
-        token = re.sub(r"[\r\n]\s*\Z", "", content.decode(encoding, errors="replace"))
-        if not VALID_TOKEN.fullmatch(token):
-            raise Unavailable("LOCKSIDECAR_API_TOKEN_FILE must contain one line of printable ASCII")
+        match = VALID_TOKEN_FILE.fullmatch(content)
+        if not match:
+            raise Unavailable(
+                "LOCKSIDECAR_API_TOKEN_FILE must contain one line of printable ASCII, "
+                "without spaces or a byte order mark"
+            )
+        token = match[1].decode()
         self._last_read = token
         return token

@@ -202,7 +202,7 @@ func (t *task) finish(fields []string, err error) {
 	if refused, ok := errors.AsType[*client.Error](err); ok {
 		detail = refused.Detail
 	}
-	t.write("error", "kind", kindOf(err), "code", client.Code(err), "detail", detail)
+	t.write("error", "kind", kindOf(err), "code", client.Code(err), "detail", detail, "message", err.Error())
 }
 
 func kindOf(err error) string {

@@ -52,10 +52,15 @@ final class Task extends Thread {
     try {
       emit("ended" + call(fields.get("key")));
     } catch (LockException e) {
-      emit("error kind=" + kind(e) + " code=" + encode(e.code()) + " detail=" + encode(e.detail()));
+      emitError(e, e.code(), e.detail());
     } catch (Exception e) {
-      emit("error kind=" + kind(e) + " code= detail=");
+      emitError(e, "", "");
     }
+  }
+
+  private void emitError(Exception e, String code, String detail) {
+    String problem = " code=" + encode(code) + " detail=" + encode(detail);
+    emit("error kind=" + kind(e) + problem + " message=" + encode(e.toString()));
   }
 
   /** Returns the fields of the last event. */

@@ -71,7 +71,7 @@ class Task {
     const kinds = { held: LockHeldError, lost: LockLostError, unavailable: UnavailableError, work: WorkError };
     let kind = Object.keys(kinds).find((name) => error instanceof kinds[name]) || 'other';
     if (error === this.controller.signal.reason) kind = 'canceled';
-    this.emit('error', { kind, code: error.code || '', detail: error.detail || '' });
+    this.emit('error', { kind, code: error.code || '', detail: error.detail || '', message: error.message });
     if (kind === 'other') console.error(error);
   }
 }

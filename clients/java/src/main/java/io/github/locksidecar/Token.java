@@ -1,16 +1,19 @@
 package io.github.locksidecar;
 
-import static java.nio.charset.StandardCharsets.UTF_16;
-import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.nio.charset.StandardCharsets.US_ASCII;
 
 import java.io.File;
 import java.io.FileInputStream;
 import java.io.IOException;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /** Reads and checks the API token. Errors never quote it. */
 final class Token {
   private static final int MAX_FILE_BYTES = 64 << 10;
-  private static final String BYTE_ORDER_MARK = Character.toString(0xfeff);
+
+  /** What the sidecar accepts. */
+  private static final Pattern VALID_FILE = Pattern.compile("([!-~]+)[\r\n]*");
 
   private volatile String latest;
 
@@ -22,7 +25,7 @@ final class Token {
     }
 
     try (var input = new FileInputStream(file)) {
-      latest = check(decode(input.readNBytes(MAX_FILE_BYTES)).replaceFirst("[\r\n]\\s*\\z", ""));
+      latest = parseFile(input.readNBytes(MAX_FILE_BYTES));
       return latest;
     } catch (IOException e) {
       if (latest != null && new File(file).canRead()) {
@@ -40,9 +43,14 @@ final class Token {
     return token;
   }
 
-  private static String decode(byte[] bytes) {
-    boolean isUtf16 = bytes.length > 0 && (bytes[0] == (byte) 0xff || bytes[0] == (byte) 0xfe);
-    String text = new String(bytes, isUtf16 ? UTF_16 : UTF_8);
-    return text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
+  private static String parseFile(byte[] content) {
+    Matcher match = VALID_FILE.matcher(new String(content, US_ASCII));
+    if (!match.matches()) {
+      String detail =
+          "LOCKSIDECAR_API_TOKEN_FILE must contain one line of printable ASCII, "
+              + "without spaces or a byte order mark";
+      throw new UnavailableException(new Problem("invalid API token", detail));
+    }
+    return match.group(1);
   }
 }
