@@ -54,16 +54,3 @@ func (e *UndecidedError) Error() string { return e.message }
 func undecidedErrorf(format string, args ...any) error {
 	return &UndecidedError{message: fmt.Sprintf(format, args...)}
 }
-
-func unknownRunErrorf(format string, args ...any) error {
-	return undecidedErrorf("cannot tell whether the job ran, so the command was not started: %s", fmt.Sprintf(format, args...))
-}
-
-// expiredRecordError reports a delay that may have outlasted another run's minimum
-// hold. The cause is nil if no request failed.
-func expiredRecordError(cause error) error {
-	if cause == nil {
-		cause = errors.New("the store or this host was slow")
-	}
-	return unknownRunErrorf("the record of a run may have expired while this start was delayed: %v", cause)
-}

@@ -38,7 +38,7 @@ func (x *attemptMode) acquire(ctx context.Context) (heldLocks, error) {
 	locks.run.Close()
 	if err != nil {
 		_ = x.release(locks.key, false)
-		x.logf("%s may be recorded as started, so that no other start runs it; %s", x.runID, x.rerunAdvice("--id", x.runID.id))
+		x.logf("%s may be recorded as started, so that no other start runs it; %s", x.runID, x.rerunAdvice())
 		return heldLocks{}, undecidedErrorf("the command was not started, because --at-most-once needs a confirmed record: %v", err)
 	}
 	return heldLocks{key: locks.key, lease: watchLease(locks.key)}, nil
@@ -80,17 +80,17 @@ func (x *attemptMode) recordAttempt(ctx context.Context, run cli.Grant, validUnt
 
 func (x *attemptMode) abandon(locks heldLocks) {
 	_ = x.release(locks.key, false)
-	x.logf("the command was not started, but %s is recorded as started; %s", x.runID, x.rerunAdvice("--id", x.runID.id))
+	x.logf("the command was not started, but %s is recorded as started; %s", x.runID, x.rerunAdvice())
 }
 
 func (x *attemptMode) finish(locks heldLocks, result child.Result) error {
 	if !x.succeeded(result) {
 		err := x.reportFailedRun(result, x.release(locks.key, false))
-		x.noticef("%s has failed, and --at-most-once prevents a retry; %s", x.runID, x.rerunAdvice("--id", x.runID.id))
+		x.noticef("%s has failed, and --at-most-once prevents a retry; %s", x.runID, x.rerunAdvice())
 		return err
 	}
 
-	x.reportSuccessAfterSignal(result.Signal, "--id", x.runID.id)
+	x.reportSuccessAfterSignal(result.Signal)
 	x.recordLastSuccess(locks.key.Grant, unix.SignalName(result.Signal))
 	x.releaseAfterSuccess(locks.key)
 	return nil

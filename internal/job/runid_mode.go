@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/url"
 	"os"
-	"time"
 
 	"github.com/locksidecar/locksidecar/internal/api"
 	"github.com/locksidecar/locksidecar/internal/cli"
@@ -45,10 +44,9 @@ func (x *idMode) notStarted(err error) error {
 	return x.explainNotStarted(err)
 }
 
-func (x *idMode) start(locks heldLocks) (stop func()) {
+func (x *idMode) start(locks heldLocks) {
 	x.reportStart(locks.key.Grant)
 	os.Setenv("LOCK_RUN_ID", x.runID.id)
-	return func() {}
 }
 
 func (x *idMode) abandon(locks heldLocks) { _ = x.releaseRun(locks.key, locks.run) }
@@ -64,8 +62,9 @@ func (x *idMode) finish(locks heldLocks, result child.Result) error {
 	return nil
 }
 
+// succeeded is false for a command that exec stopped, even if it handled SIGTERM and exited 0.
 func (x *idMode) succeeded(result child.Result) bool {
-	return exitedCleanly(result) && !result.BackgroundStopped
+	return result.Code == 0 && result.StopReason == "" && !result.BackgroundStopped
 }
 
 // releaseAfterSuccess only warns of a failure, because an exit code could cause a retry.
@@ -74,6 +73,10 @@ func (x *idMode) releaseAfterSuccess(key *cli.Stream) {
 		x.logf("the run has ended, but the release of its lock failed: %v", err)
 	}
 }
+
+// errExpiredRecord reports a delay that may have outlasted another run's done record.
+var errExpiredRecord = undecidedErrorf("cannot tell whether the job ran, so the command was not started: " +
+	"the record of a run may have expired while this start was delayed: the store or this host was slow")
 
 // errRunLockLost ends the wait for KEY.
 var errRunLockLost = errors.New("the lock of the run was lost")
@@ -106,7 +109,7 @@ func (x *idMode) acquireRunLocks(ctx context.Context) (runLocks, error) {
 	if err == nil && x.runID.isObsolete() {
 		_ = x.releaseRun(locks.key, locks.run)
 		go discard(locks.runUpdates)
-		return runLocks{}, expiredRecordError(nil)
+		return runLocks{}, errExpiredRecord
 	}
 	return locks, err
 }
@@ -145,10 +148,7 @@ func (x *idMode) waitForKey(ctx context.Context) (*cli.Stream, error) {
 
 // waitWithParameters acquires one of the locks.
 func (x *idMode) waitWithParameters(ctx context.Context, parameters url.Values) (*cli.Stream, error) {
-	policy := x.runID.waitPolicy(x.Wait, x.began)
-	return x.waitWithProgress(ctx, policy, func(ctx context.Context, wait time.Duration) (*cli.Stream, error) {
-		return x.requestWith(ctx, parameters, wait)
-	})
+	return x.waitForLock(ctx, x.runID.waitPolicy(x.Wait, x.began), parameters)
 }
 
 // runParameters returns the parameters for KEY@ID. --max-hold, --limit and --shared apply only to KEY.
