@@ -21,7 +21,7 @@ func TestCronJobProcedures(t *testing.T) {
 	defer term.run("kubectl delete --ignore-not-found --cascade=foreground cronjob/nightly-report cronjob/nightly-report-monitor secret/locksidecar-redis" + uninstallChart)
 	o := newOperator(term)
 
-	o.run(`echo 'extraEnv: {LOCKSIDECAR_LOG_LEVEL: debug, LOCKSIDECAR_KEY_PREFIX: "$(LOCKSIDECAR_KEY_PREFIX)shop:"}' >values.yaml`)
+	o.run(`echo 'extraEnv: {LOCKSIDECAR_LOG_LEVEL: debug, LOCKSIDECAR_KEY_PREFIX: "lock:production:$(POD_NAMESPACE):shop:"}' >values.yaml`)
 	o.installForProduction() // runs helm test
 
 	blocks := o.blocks("../docs/guides/jobs.md", "## A CronJob")

@@ -1,54 +1,17 @@
 package charttest
 
 import (
-	"maps"
-	"math/rand/v2"
-	"slices"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/engine"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
-
-// expand replaces the references in a value as the kubelet does.
-func expand(value string, defined map[string]string) string {
-	var result strings.Builder
-	for value != "" {
-		name, rest, closed := strings.Cut(strings.TrimPrefix(value, "$("), ")")
-		switch {
-		case strings.HasPrefix(value, "$$"):
-			result.WriteByte('$')
-			value = value[2:]
-		case strings.HasPrefix(value, "$(") && closed:
-			text, ok := defined[name]
-			if !ok {
-				text = "$(" + name + ")"
-			}
-			result.WriteString(text)
-			value = rest
-		default:
-			result.WriteByte(value[0])
-			value = value[1:]
-		}
-	}
-	return result.String()
-}
-
-// processEnv returns the variables that a container's process gets. The last definition of a name applies.
-func processEnv(variables []corev1.EnvVar) map[string]string {
-	defined := map[string]string{}
-	for _, e := range variables {
-		if e.ValueFrom != nil {
-			defined[e.Name] = "<" + e.ValueFrom.FieldRef.FieldPath + ">"
-		} else {
-			defined[e.Name] = expand(e.Value, defined)
-		}
-	}
-	return defined
-}
 
 func wantUniqueNames(t *testing.T, c corev1.Container) {
 	t.Helper()
@@ -59,36 +22,6 @@ func wantUniqueNames(t *testing.T, c corev1.Container) {
 		}
 		seen[e.Name] = true
 	}
-}
-
-func (v values) withExtraEnv(extraEnv map[string]string) values {
-	for name, value := range extraEnv {
-		v.with("extraEnv."+name, value)
-	}
-	return v
-}
-
-// wantSettingsOfAppending compares a sidecar with one that has extraEnv after all other
-// variables, as in the charts up to 0.9.11.
-func wantSettingsOfAppending(t *testing.T, got, withoutExtraEnv corev1.Container, extraEnv map[string]string) {
-	t.Helper()
-	wantUniqueNames(t, got)
-
-	appended := slices.Clone(withoutExtraEnv.Env)
-	for _, name := range slices.Sorted(maps.Keys(extraEnv)) {
-		appended = append(appended, corev1.EnvVar{Name: name, Value: extraEnv[name]})
-	}
-
-	settings := processEnv(got.Env)
-	maps.DeleteFunc(settings, func(name, _ string) bool { return strings.HasPrefix(name, "CHART_") })
-	if diff := cmp.Diff(processEnv(appended), settings); diff != "" {
-		t.Errorf("extraEnv %q (-want +got):\n%s", extraEnv, diff)
-	}
-}
-
-func withReferences() values {
-	return minimal().with("locks.keyPrefix", "lock:$(POD_NAMESPACE):$(A):").with("redis.existingSecret", "login").
-		with("locks.metricKeys", []any{"$(POD_NAME)", "$(LOCKSIDECAR_DEFAULT_TTL)"})
 }
 
 func TestExtraEnvReplacesAVariable(t *testing.T) {
@@ -110,59 +43,75 @@ func TestExtraEnvReplacesAVariable(t *testing.T) {
 			wantUniqueNames(t, c)
 			verify.Equal(t, "the log level", env(c)["LOG_LEVEL"], "debug")
 			verify.Equal(t, "the key prefix", env(c)["KEY_PREFIX"], "shop:")
-			verify.Equal(t, "a renamed variable that nothing refers to", env(c)["CHART_LOCKSIDECAR_KEY_PREFIX"], "")
 		}
 	})
 }
 
-func TestExtraEnvKeepsTheSettingsOfInjectedSidecars(t *testing.T) {
-	t.Parallel()
-	plain := installed(t, withReferences())
-	sidecar := func(c *cluster, app *corev1.Pod) corev1.Container { // $(A) in the prefix causes a warning
-		result := c.create(t, app)
-		verify.NoError(t, result.denied)
-		containers := result.pod.Spec.InitContainers
-		return containers[slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == "locksidecar" })]
-	}
-	pods := []*corev1.Pod{
-		pod(t, ""),
-		pod(t, "", "key-prefix", "$(POD_NAME):$$(POD_NAME):$(POD_NAMESPACE):", "max-hold", "1h", "metric-keys", "", "redis-secret", ""),
-		tokenPod(t),
-	}
+// libraryError returns the library chart's error for the entries of a YAML flow mapping.
+func libraryError(t *testing.T, text string) error {
+	t.Helper()
+	_, err := helm("testdata/app", parseValues(t, "locksidecar: {"+text+"}"), kube)
+	return err
+}
 
-	for _, extraEnv := range []map[string]string{
-		{"LOCKSIDECAR_KEY_PREFIX": "$(LOCKSIDECAR_KEY_PREFIX)shop:", "A": "$(LOCKSIDECAR_KEY_PREFIX)", "Z": "$(LOCKSIDECAR_KEY_PREFIX)"},
-		{"POD_NAMESPACE": "shop", "POD_NAME": "$(POD_NAME).east", "LOCKSIDECAR_DEFAULT_TTL": "20s"},
-		{"LOCKSIDECAR_METRIC_KEYS": "$(LOCKSIDECAR_METRIC_KEYS),leader", "LOCKSIDECAR_DEFAULT_MAX_HOLD": "$(LOCKSIDECAR_DEFAULT_MAX_HOLD)"},
-		{"LOCKSIDECAR_REDIS_PASSWORD_FILE": "$(LOCKSIDECAR_REDIS_PASSWORD_FILE).new", "LOCKSIDECAR_ADMIN_LISTEN": "[::]$(LOCKSIDECAR_ADMIN_LISTEN)"},
+// Kubernetes would keep the text of such a reference, and locks would move.
+func TestReferenceToAReplacedVariableIsRefused(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"extraEnv: {LOCKSIDECAR_KEY_PREFIX: '$(LOCKSIDECAR_KEY_PREFIX)shop:'}":                         "LOCKSIDECAR_KEY_PREFIX refers to $(LOCKSIDECAR_KEY_PREFIX)",
+		"extraEnv: {LOCKSIDECAR_KEY_PREFIX: '$$$(LOCKSIDECAR_KEY_PREFIX)'}":                            "LOCKSIDECAR_KEY_PREFIX refers to $(LOCKSIDECAR_KEY_PREFIX)",
+		"extraEnv: {A: '$(LOCKSIDECAR_KEY_PREFIX)', LOCKSIDECAR_KEY_PREFIX: '$(A)shop:'}":              "A refers to $(LOCKSIDECAR_KEY_PREFIX)",
+		"locks: {metricKeys: ['$(LOCKSIDECAR_DEFAULT_TTL)']}, extraEnv: {LOCKSIDECAR_DEFAULT_TTL: 9s}": "LOCKSIDECAR_METRIC_KEYS refers to $(LOCKSIDECAR_DEFAULT_TTL)",
+		"locks: {keyPrefix: '$(POD_NAMESPACE):'}, extraEnv: {POD_NAMESPACE: shop}":                     "extraEnv.POD_NAMESPACE",
 	} {
-		c := installed(t, withReferences().withExtraEnv(extraEnv))
-		for _, app := range pods {
-			wantSettingsOfAppending(t, sidecar(c, app), sidecar(plain, app), extraEnv)
-		}
+		_, err := helm3(chartDir, parseValues(t, anAddress+text))
+		verify.Contains(t, "Helm 3's error for "+text, fmt.Sprint(err), want)
+		verify.Contains(t, "the error of helm template for "+text, fmt.Sprint(templateError(t, anAddress+text)), want)
+		verify.Contains(t, "the library chart's error for "+text, fmt.Sprint(libraryError(t, text)), want)
 	}
 }
 
-func TestExtraEnvKeepsTheSettingsOfTheLibraryChart(t *testing.T) {
+// templateError returns the error of helm template, which renders no test pods.
+func templateError(t *testing.T, text string) error {
+	t.Helper()
+	chart := loadChart(t, chartDir)
+	top, err := renderValues(chart, parseValues(t, text), kube, common.DefaultVersionSet)
+	verify.NoError(t, err)
+	_, err = engine.Render(chart, top)
+	return err
+}
+
+// An annotation can define a variable or refer to one, and Helm cannot see annotations.
+func TestInjectorRefusesWhatAnAnnotationCouldNeed(t *testing.T) {
 	t.Parallel()
-	names := []string{"A", "LOCKSIDECAR_DEFAULT_MAX_HOLD", "LOCKSIDECAR_DEFAULT_TTL", "LOCKSIDECAR_KEY_PREFIX", "LOCKSIDECAR_METRIC_KEYS", "POD_NAME", "POD_NAMESPACE", "Z"}
-	parts := []string{"$", "$$", "$(", ")", "yes", ": #", "\n", `"`}
-	for _, name := range names {
-		parts = append(parts, "$("+name+")")
+	for text, want := range map[string]string{
+		"extraEnv: {POD_NAMESPACE: shop}": "Remove extraEnv.POD_NAMESPACE.",
+		"extraEnv: {POD_NAME: worker}":    "Remove extraEnv.POD_NAME.",
+
+		"extraEnv: {LOCKSIDECAR_METRIC_KEYS: '$(LOCKSIDECAR_METRIC_KEYS),leader'}": "refers to $(LOCKSIDECAR_METRIC_KEYS)",
+	} {
+		verify.Contains(t, "the error for "+text, fmt.Sprint(templateError(t, anAddress+text)), want)
+		verify.NoError(t, libraryError(t, text))
+	}
+}
+
+func TestOtherReferencesAreRenderedUnchanged(t *testing.T) {
+	t.Parallel()
+	extraEnv := []corev1.EnvVar{
+		{Name: "A", Value: "$$(LOCKSIDECAR_KEY_PREFIX)"},
+		{Name: "LOCKSIDECAR_KEY_PREFIX", Value: "$(POD_NAMESPACE):$(LOCKSIDECAR_DEFAULT_TTL):"},
+		{Name: "Z", Value: "$(LOCKSIDECAR_KEY_PREFIX)"},
+	}
+	v := minimal()
+	for _, variable := range extraEnv {
+		v.with("extraEnv."+variable.Name, variable.Value)
 	}
 
-	plain := libraryPod(t, withReferences()).Spec.InitContainers[0]
-	random := rand.New(rand.NewPCG(1, 1))
-	for range 200 {
-		extraEnv := map[string]string{}
-		for range 4 {
-			var value string
-			for range random.IntN(5) {
-				value += parts[random.IntN(len(parts))]
-			}
-			extraEnv[names[random.IntN(len(names))]] = value
+	for _, c := range []corev1.Container{installed(t, v).admittedSidecar(t, pod(t, "")), libraryPod(t, v).Spec.InitContainers[0]} {
+		wantUniqueNames(t, c)
+		if diff := cmp.Diff(extraEnv, c.Env[len(c.Env)-len(extraEnv):]); diff != "" {
+			t.Errorf("the last variables (-want +got):\n%s", diff)
 		}
-		wantSettingsOfAppending(t, libraryPod(t, withReferences().withExtraEnv(extraEnv)).Spec.InitContainers[0], plain, extraEnv)
 	}
 }
 

@@ -62,8 +62,4 @@ func TestNotesWarnAboutUnexpandedPrefix(t *testing.T) {
 	check(variables().with("locks.keyPrefix", "$(CLUSTER):"), "$(CLUSTER):", true)
 	check(variables().with("extraEnv.LOCKSIDECAR_KEY_PREFIX", "$(CLUSTER):"), "$(CLUSTER):", false)
 	check(variables().with("extraEnv.LOCKSIDECAR_KEY_PREFIX", "$(STAGE):"), "$(STAGE):", true)
-
-	const extended = "$(LOCKSIDECAR_KEY_PREFIX)shop:"
-	check(variables().with("extraEnv.LOCKSIDECAR_KEY_PREFIX", extended), "shop:", false)
-	check(variables().with("extraEnv.LOCKSIDECAR_KEY_PREFIX", extended).with("locks.keyPrefix", "$(STAGE):"), "$(STAGE):shop:", true)
 }
