@@ -51,7 +51,7 @@ func TestDocumentedApplicationsAreIndependent(t *testing.T) {
 	}
 }
 
-// Kustomizations that were written for version 0.4.0 have no patch, and name their RoleBinding locksidecar.
+// Without the patch, each application names its RoleBinding locksidecar.
 func TestApplicationsWithoutPatchKeepTheirPermissions(t *testing.T) {
 	t.Parallel()
 	kustomization, _, _ := strings.Cut(documented(t, "kubernetes-store"), "patches:")

@@ -53,7 +53,6 @@ func TestNativeSidecarWithUnboundLockCausesNoWarning(t *testing.T) {
 	installed(t, minimal()).create(t, pod(t, text)).checkWarning(t, "")
 }
 
-// Earlier releases admit this pod.
 func TestInitContainerWithUnboundLockIsNotDenied(t *testing.T) {
 	const text = "spec: {initContainers: [{name: migrate, command: [curl, -XPOST, 'localhost:5625/locks/migration']}]}"
 	installed(t, minimal().with("guard.advice", []any{"Deny"})).create(t, pod(t, text)).checkWarning(t, initContainerWarning)

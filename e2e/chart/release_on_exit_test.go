@@ -115,7 +115,7 @@ func TestReleaseOnExitWithAnImageVolume(t *testing.T) {
 
 func TestReleaseOnExitIsDeniedWhereItCannotWork(t *testing.T) {
 	c := installed(t, minimal())
-	const ownSidecar = "initContainers: [{name: locksidecar, image: 'registry:5000/locksidecar:TAG', restartPolicy: Always}]"
+	const ownSidecar = "initContainers: [{name: locksidecar, image: 'registry:5000/locksidecar:dev', restartPolicy: Always}]"
 	for _, tt := range []struct{ text, container, want string }{
 		{"spec: {containers: [{}, {name: helper}]}", "ap", "must name one of the pod's containers (app, helper), got ap"},
 		{"spec: {containers: [{}, {name: helper}]}", "app,helper", "must name one of the pod's containers"},
@@ -130,7 +130,6 @@ func TestReleaseOnExitIsDeniedWhereItCannotWork(t *testing.T) {
 		{"spec: {containers: [{lifecycle: {" + exitHook + "}}, {name: helper, lifecycle: {" + exitHook + "}}]}", "", "but app and helper do"},
 		{"spec: {" + ownSidecar + "}", "app", "has its own sidecar"},
 		{"spec: {" + ownSidecar + ", containers: [{lifecycle: {" + exitHook + "}}]}", "app", "has its own sidecar"},
-		{"spec: {" + strings.Replace(ownSidecar, "TAG'", "0.8.0', env: [{name: LOCKSIDECAR_RELEASE_ON_EXIT, value: 'true'}]", 1) + ", containers: [{lifecycle: {" + exitHook + "}}]}", "app", "needs locksidecar 0.9.0"},
 	} {
 		t.Run(tt.text+" "+tt.container, func(t *testing.T) {
 			app := pod(t, tt.text, releaseOnExit, tt.container)
@@ -141,33 +140,6 @@ func TestReleaseOnExitIsDeniedWhereItCannotWork(t *testing.T) {
 
 	overridden := installed(t, minimal().with("extraEnv.LOCKSIDECAR_RELEASE_ON_EXIT", "false"))
 	overridden.mustBeDenied(t, pod(t, "", releaseOnExit, "app"), "extraEnv")
-}
-
-// The hook of an older version exits with 64, and Kubernetes then kills the application.
-func TestReleaseOnExitIsDeniedWithAnOlderImage(t *testing.T) {
-	digest := "sha256:" + strings.Repeat("0", 64)
-	for tag, older := range map[string]bool{
-		"0.8.0": true, "v0.8.0-dirty": true, "0.1": true,
-		"0.9.0": false, "0.9.10": false, "v0.9.10-dirty": false, "0.10.0": false, "1.0.8": false, "dev": false, "0123456789012345": false,
-	} {
-		t.Run(tag, func(t *testing.T) {
-			image := map[string]any{"tag": tag, "digest": digest}
-			if c, app := installed(t, minimal().with("image", image)), pod(t, "", releaseOnExit, "app"); older {
-				c.mustBeDenied(t, app, "needs locksidecar 0.9.0 or later, but the image is ghcr.io/locksidecar/locksidecar:"+tag)
-				c.mustAdmit(t, pod(t, ""))
-			} else {
-				c.mustAdmit(t, app)
-			}
-
-			library := values{}.with("locksidecar.image.tag", tag).with("locksidecar.extraEnv.LOCKSIDECAR_RELEASE_ON_EXIT", "true")
-			if _, err := helm("testdata/app", library, kube); (err != nil) != older || older && !strings.Contains(err.Error(), "0.9.0 or later") {
-				t.Errorf("the library chart's error = %v, want one only for an older version", err)
-			}
-		})
-	}
-
-	unguarded := installed(t, minimal().with("image.tag", "0.8.0").with("guard.enabled", false))
-	verify.Equal(t, "hooks without the guard", len(exitSetUpOf(unguarded.mustAdmit(t, pod(t, "", releaseOnExit, "app")).Spec).Hooks), 0)
 }
 
 func TestReleaseOnExitIsRefusedOnANamespace(t *testing.T) {

@@ -100,7 +100,7 @@ func TestVerifyCAOnlyReachesOnlyRedisStores(t *testing.T) {
 
 // A new ID for the same store would make an upgrade look like a move.
 func TestStoreIDIsStable(t *testing.T) {
-	const want = "default-af9393da" // from the chart of version 0.3.0
+	const want = "default-af9393da" // running pods have this label
 	if got := installed(t, minimal()).create(t, pod(t, "")).pod.Labels["locksidecar.io/store"]; got != want {
 		t.Errorf("store ID = %s, want %s", got, want)
 	}

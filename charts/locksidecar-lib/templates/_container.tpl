@@ -95,7 +95,7 @@ passes CEL expressions (see _cel.tpl) for values that a pod annotation can overr
     {{- end }}
 {{- end }}
 
-{{/* The startup probe's command. It uses only flags that every version of the image has. */}}
+{{/* The startup probe's command. */}}
 {{- define "locksidecar._waitCommand" -}}
 {{- $command := list "/locksidecar" "wait" "--max=0s" -}}
 {{- $listen := .extraEnv.LOCKSIDECAR_LISTEN | default (print "127.0.0.1:" .api.port) | regexFind `[^,\s"']+` -}}

@@ -10,7 +10,7 @@
 # Warns if a workload moves its locks, replaces its sidecar, selects a store with a label,
 # may not use its store's Leases, loses its pod-level requests, has a $ in its key prefix,
 # or acquires an unbound lock in an init container. guard.advice does not apply, because Deny
-# would make a planned move impossible, and would reject pods that earlier versions admit.
+# would make a planned move impossible.
 {{- include "locksidecar.policy" (dict "release" . "name" "store" "when" $when "failurePolicy" "Ignore" "actions" (list "Warn" "Audit") "namespaces" .Values.injector.namespaceSelector) }}
     - name: old_pod
       expression: >-
