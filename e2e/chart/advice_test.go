@@ -60,7 +60,7 @@ func TestMissingAddressAdvisesRestartGuard(t *testing.T) {
 		"already set": {values{}.with("redis.restartGuard", "1m"), false},
 		"Cluster":     {values{}.with("redis.mode", "cluster"), false},
 		"Redlock":     {values{}.with("redis.mode", "redlock"), false},
-		"etcd":        {values{}.with("redis.mode", "etcd"), false},
+		"etcd":        {storeType("etcd"), false},
 	} {
 		_, err := helm(chartDir, tt.v, kube)
 		if err == nil || !strings.Contains(err.Error(), "addresses is required") || strings.Contains(err.Error(), "redis.restartGuard=30s") != tt.want {

@@ -1,10 +1,11 @@
 package charttest
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 var storesWithConnection = []string{"etcd", "zookeeper"}
@@ -22,43 +23,34 @@ func (v values) connection(path string) values {
 
 func storeType(name string) values { return values{}.with("store.type", name) }
 
-// The label of a store is in the manifests, so a change of the form moves no locks.
-func TestOwnValuesMatchValuesUnderRedis(t *testing.T) {
+// Running pods have these labels, so a new ID would make an upgrade look like a move.
+func TestIDsOfEtcdAndZooKeeperAreStable(t *testing.T) {
+	t.Parallel()
+	const namedEtcd = "stores: {a: {type: etcd, etcd: {addresses: ['a:1']}}}"
+	for text, want := range map[string]string{
+		"store: {type: etcd, etcd: {addresses: ['a:1']}}":              "ID1",
+		"store: {type: etcd, etcd: {addresses: ['a:1']}}, redis: null": "ID1",
+		"store: {type: zookeeper, zookeeper: {addresses: ['a:1']}}":    "ID2",
+
+		"redis: {addresses: ['b:1'], db: 3}, " + namedEtcd:                                    "ID3",
+		"redis: {addresses: ['b:1'], mode: sentinel, sentinel: {master: main}}, " + namedEtcd: "ID4",
+	} {
+		store, _, _ := strings.Cut(want, "-")
+		admitted := installed(t, parseValues(t, text)).mustAdmit(t, pod(t, "", "store", store))
+		verify.Equal(t, "the store ID for "+text, admitted.Labels["locksidecar.io/store"], want)
+	}
+}
+
+func TestOwnValuesAreInheritedWithinAType(t *testing.T) {
+	addresses := []any{"other:1"}
 	for _, store := range storesWithConnection {
 		own := func() values { return storeType(store).connection("store." + store) }
-		released := func() values { return storeType(store).connection("redis") }
-		named := func() values { return minimal().with("stores.other.type", store) }
-		otherAddresses := []any{"other:1"}
+		c := installed(t, own().with("stores.same", map[string]any{}).
+			with("stores.other.type", store).with("stores.other."+store+".addresses", addresses))
 
-		for name, tt := range map[string]struct{ v, equivalent values }{
-			"own values":           {own(), released()},
-			"both forms are equal": {own().connection("redis"), released()},
-			"redis is removed":     {own().with("redis", nil), released()},
-			"only addresses": {
-				storeType(store).with("store."+store+".addresses", otherAddresses),
-				storeType(store).with("redis.addresses", otherAddresses),
-			},
-			"a named store": {named().connection("stores.other." + store), named().connection("stores.other")},
-			"an inherited store": {
-				own().with("stores.other.addresses", otherAddresses),
-				released().with("stores.other.addresses", otherAddresses),
-			},
-			"an inherited store with own values": {
-				own().with("stores.other.type", store).with("stores.other."+store+".addresses", otherAddresses),
-				released().with("stores.other.addresses", otherAddresses),
-			},
-		} {
-			t.Run(store+"/"+name, func(t *testing.T) {
-				got := helmTemplate(t, loadChart(t, chartDir), tt.v)
-				if diff := cmp.Diff(helmTemplate(t, loadChart(t, chartDir), tt.equivalent), got); diff != "" {
-					t.Errorf("manifests (-under redis +own values):\n%s", diff)
-				}
-			})
-		}
-
-		withoutRedis := own().with("redis.addresses", []any{}) // the application's chart sets them
-		if diff := cmp.Diff(libraryPod(t, released()), libraryPod(t, withoutRedis)); diff != "" {
-			t.Errorf("%s: the library chart's pod (-under redis +own values):\n%s", store, diff)
+		for name, equivalent := range map[string]values{"same": own(), "other": own().with("store."+store+".addresses", addresses)} {
+			app := pod(t, "", "store", name)
+			c.checkMutation(t, app, withSidecar(t, app, equivalent))
 		}
 	}
 }
@@ -74,7 +66,7 @@ func TestOwnValuesAreNotSharedBetweenTypes(t *testing.T) {
 			},
 			"from Redis": {
 				values{}.connection("redis").with("redis.mode", "cluster").with("stores.other.type", store).with("stores.other."+store+".addresses", addresses),
-				storeType(store).with("redis.addresses", addresses),
+				storeType(store).with("store."+store+".addresses", addresses),
 			},
 		} {
 			t.Run(store+"/"+name, func(t *testing.T) {
@@ -94,21 +86,51 @@ func TestInvalidOwnValues(t *testing.T) {
 		for want, v := range map[string]values{
 			path + ".addresses is required":                               storeType(store),
 			path + " has no effect without store.type=" + store:           minimal().with(path+".addresses", []any{"a:1"}),
-			path + ".addresses and redis.addresses differ":                own().with("redis.addresses", []any{"b:1"}),
-			path + ".existingSecret and redis.existingSecret differ":      own().with("redis.existingSecret", "login"),
-			path + ".passwordKey and redis.passwordKey differ":            own().with(path+".passwordKey", "password").with("redis.passwordKey", "word"),
-			path + ".tls.enabled and redis.tls.enabled differ":            own().with(path+".tls.enabled", false).with("redis.tls.enabled", true),
 			path + ".usernameKey is required":                             own().with(path+".existingSecret", "login"),
 			path + ".tls.certKey and " + path + ".tls.keyKey must be set": own().with(path+".tls.certKey", "tls.crt"),
-			"'db' not allowed": own().with(path+".db", 1),
+			"'db' not allowed":                                            own().with(path+".db", 1),
 
 			"stores.a." + store + " has no effect without stores.a.type=" + store: minimal().with("stores.a."+store+".addresses", []any{"a:1"}),
 			"stores.a." + store + ".addresses is required":                        named().with("stores.a."+store+".tls.enabled", true),
-			"stores.a." + store + ".addresses and stores.a.addresses differ":      named().connection("stores.a."+store).with("stores.a.addresses", []any{"c:1"}),
 		} {
 			if _, err := helm(chartDir, v, kube); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got the error %v, want one with %q", err, want)
 			}
 		}
+	}
+}
+
+func TestEtcdAndZooKeeperUnderRedisAreRefused(t *testing.T) {
+	t.Parallel()
+	wantError := func(text, want string) {
+		withEachHelm(t, text, func(t *testing.T, _ map[string]string, err error) {
+			verify.Contains(t, "the error", fmt.Sprint(err), want)
+		})
+	}
+
+	const etcdMode = "redis: {mode: etcd, addresses: ['a:1']}"
+	wantError(etcdMode, "move the values from redis to store.etcd")
+	wantError(anAddress+"stores: {a: {mode: etcd}}", "set type=etcd")
+	verify.Contains(t, "the library chart's error", fmt.Sprint(libraryError(t, etcdMode)), "store.etcd")
+
+	for _, store := range storesWithConnection {
+		own := fmt.Sprintf("store: {type: %s, %[1]s: {addresses: ['a:1']}}, ", store)
+		for _, text := range []string{
+			anAddress + "store: {type: " + store + "}",
+			own + "redis: {addresses: ['a:1']}",
+			own + "redis: {addresses: [], existingSecret: login}",
+			own + "redis: {addresses: [], passwordKey: word}",
+			own + "redis: {addresses: [], tls: {enabled: true}}",
+			own + "redis: {addresses: [], mode: cluster}",
+			own + "redis: {addresses: [], restartGuard: 30s}",
+		} {
+			wantError(text, "under store."+store)
+			verify.Contains(t, "the library chart's error for "+text, fmt.Sprint(libraryError(t, text)), "under store."+store)
+		}
+
+		wantError(own+"stores: {a: {addresses: ['b:1']}}", "to stores.a."+store)
+		wantError(own+"stores: {a: {tls: {enabled: false}}}", "to stores.a."+store)
+		wantError(anAddress+"stores: {a: {type: "+store+", addresses: ['b:1']}}", "to stores.a."+store)
+		wantError(anAddress+"stores: {a: {type: "+store+"}}", "stores.a."+store+".addresses is required")
 	}
 }

@@ -48,17 +48,17 @@ func (c *cluster) admittedSidecar(t *testing.T, app *corev1.Pod) corev1.Containe
 
 // The file replaces the Secret's password on every store, in both charts alike.
 func TestPasswordFromVolume(t *testing.T) {
-	withUser := func() values {
-		return minimal().with("redis.existingSecret", "login").with("redis.usernameKey", "user")
+	withUser := func(v values, path string) values {
+		return v.with(path+".existingSecret", "login").with(path+".usernameKey", "user")
 	}
 	for name, tt := range map[string]struct {
 		v     values
 		store string
 	}{
 		"Redis":                      {minimal(), "REDIS"},
-		"Redis with a Secret":        {withUser(), "REDIS"},
-		"etcd":                       {withUser().with("store.type", "etcd"), "ETCD"},
-		"ZooKeeper":                  {withUser().with("store.type", "zookeeper"), "ZOOKEEPER"},
+		"Redis with a Secret":        {withUser(minimal(), "redis"), "REDIS"},
+		"etcd":                       {withUser(etcd("etcd:2379"), "store.etcd"), "ETCD"},
+		"ZooKeeper":                  {withUser(zookeeper("zk:2181"), "store.zookeeper"), "ZOOKEEPER"},
 		"PostgreSQL":                 {postgres(), "POSTGRES"},
 		"PostgreSQL with a password": {postgres().with("store.postgres.passwordKey", "password"), "POSTGRES"},
 	} {

@@ -22,9 +22,8 @@ func TestBinaryAcceptsInheritedValues(t *testing.T) {
     url-with-db: {mode: single, addresses: ['rediss://127.0.0.1:1/2']},
     cluster: {mode: cluster, restartGuard: ''},
     redlock: {mode: redlock, addresses: ['127.0.0.1:1', '127.0.0.2:1', '127.0.0.3:1']},
-    etcd: {type: etcd},
-    own-etcd: {type: etcd, etcd: {addresses: ['127.0.0.1:1'], existingSecret: login, usernameKey: user}},
-    zookeeper: {type: zookeeper},
+    etcd: {type: etcd, etcd: {addresses: ['127.0.0.1:1'], existingSecret: login, usernameKey: user}},
+    zookeeper: {type: zookeeper, zookeeper: {addresses: ['127.0.0.1:1']}},
     postgres: {type: postgres, postgres: {existingSecret: database}},
     leases: {type: kubernetes, kubernetes: {namespaces: [shop]}}}`
 

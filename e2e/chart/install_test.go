@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
 )
 
 func TestInstallsOnlyAdmissionPolicies(t *testing.T) {
@@ -58,15 +57,9 @@ func TestInvalidValues(t *testing.T) {
 		"Sentinels without a master":         {mode("sentinel"), "redis.sentinel.master is required"},
 		"a database in a cluster":            {mode("cluster").with("redis.db", 1), "redis.db cannot be set"},
 		"a restart guard in a cluster":       {mode("cluster").with("redis.restartGuard", "30s"), "redis.restartGuard cannot be set"},
-		"a database in etcd":                 {mode("etcd").with("redis.db", 1), "cannot be set with redis.mode=etcd"},
-		"a password without a user in etcd":  {mode("etcd").with("redis.existingSecret", "login"), "redis.usernameKey is required"},
 		"ZooKeeper without servers":          {values{}.with("store.type", "zookeeper"), "store.zookeeper.addresses is required"},
 		"a chroot after each server":         {zookeeper("a:2181/apps", "b:2181/apps"), "chroot"},
-		"a mode with ZooKeeper":              {zookeeper("zk").with("redis.mode", "etcd"), "redis.mode cannot be set"},
-		"a mode with a named ZooKeeper":      {minimal().with("stores.a.type", "zookeeper").with("stores.a.mode", "cluster"), "stores.a.mode cannot be set"},
-		"a restart guard with ZooKeeper":     {zookeeper("zk").with("redis.restartGuard", "30s"), "redis.restartGuard"},
-		"a Sentinel with ZooKeeper":          {zookeeper("zk").with("redis.sentinel.master", "main"), "redis.sentinel"},
-		"a ZooKeeper password and no user":   {zookeeper("zk").with("redis.existingSecret", "login"), "redis.usernameKey is required"},
+		"a mode with a named ZooKeeper":      {minimal().with("stores.a.type", "zookeeper").with("stores.a.mode", "cluster"), "stores.a.mode is a value of Redis"},
 		"a user without a password":          {minimal().with("redis.usernameKey", "user").with("redis.passwordKey", ""), "redis.usernameKey requires"},
 		"a Sentinel user without a password": {minimal().with("redis.sentinel.usernameKey", "user"), "redis.sentinel.usernameKey requires"},
 		"a client certificate without a key": {minimal().with("redis.tls.certKey", "tls.crt"), "must be set together"},
@@ -95,31 +88,6 @@ func TestInvalidValues(t *testing.T) {
 		if _, err := helm(chartDir, tt.v, kube); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: error %v, want one with %q", name, err, tt.want)
 		}
-	}
-}
-
-// helm upgrade --reuse-values replaces the chart's defaults with those of the
-// installed version. The sidecar keeps its old settings, and the notes say so.
-func TestReusedValues(t *testing.T) {
-	chart := loadChart(t, chartDir)
-	const hint = "upgrade with --reset-then-reuse-values"
-	if notes := helmTemplate(t, chart, minimal())["locksidecar/templates/NOTES.txt"]; strings.Contains(notes, hint) {
-		t.Errorf("with current defaults, got notes\n%s\nwant them without %q", notes, hint)
-	}
-
-	chart.Values = nil
-	readYAML(t, "testdata/values-0.1.0.yaml", &chart.Values)
-	files := helmTemplate(t, chart, minimal())
-	if notes := files["locksidecar/templates/NOTES.txt"]; !strings.Contains(notes, hint) {
-		t.Errorf("got notes\n%s\nwant %q", notes, hint)
-	}
-
-	oldSettings := minimal().with("locks.state.enabled", true).with("resources.burstable.limits.memory", "64Mi")
-	newCluster(t, decodeFiles(t, files)).checkMutation(t, pod(t, ""), withSidecar(t, pod(t, ""), oldSettings))
-
-	// The old defaults lack the values of the newer stores.
-	if got := ofType[*rbacv1.RoleBinding](decodeFiles(t, helmTemplate(t, chart, leases()))); len(got) != 1 {
-		t.Errorf("with store.type=kubernetes, got %d RoleBindings, want 1", len(got))
 	}
 }
 
@@ -206,8 +174,7 @@ func TestNotesWarnAboutMoves(t *testing.T) {
 		"an unused Redis address":       {leases(), leases().with("redis.addresses", []any{"redis:6379"}), false},
 		"another PostgreSQL Secret":     {postgres(), postgres().with("store.postgres.existingSecret", "other"), true},
 		"another schema":                {postgres(), postgres().with("store.postgres.schema", "other"), true},
-		"etcd by type instead of mode":  {minimal().with("redis.mode", "etcd"), minimal().with("store.type", "etcd"), false},
-		"etcd to ZooKeeper":             {zookeeper("a:1").with("store.type", "etcd"), zookeeper("a:1"), true},
+		"etcd to ZooKeeper":             {etcd("a:1"), zookeeper("a:1"), true},
 		"another chroot":                {zookeeper("a:1", "b:1/apps"), zookeeper("a:1", "b:1/jobs"), true},
 		"ZooKeeper servers reordered":   {zookeeper("a:1", "b:1/apps"), zookeeper("b:1", "a:1/apps"), false},
 		"a chroot in extraEnv":          {zookeeper("a:1"), extraEnv(zookeeper("a:1"), "ZOOKEEPER_ADDRS", "a:1/apps"), true},

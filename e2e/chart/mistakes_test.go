@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"sigs.k8s.io/yaml"
 
@@ -132,7 +133,7 @@ func TestWorkingAddressIsNotReported(t *testing.T) {
 		"redis: {addresses: ['valkeys://a'], tls: {enabled: true}}",
 		"redis: {addresses: ['$(REDIS_SERVICE_HOST):$(REDIS_SERVICE_PORT)']}",
 		"redis: {addresses: [unused]}, extraEnv: {LOCKSIDECAR_REDIS_ADDRS: 'a:1'}",
-		"redis: {addresses: [unused], mode: etcd}, extraEnv: {LOCKSIDECAR_ETCD_ADDRS: 'a:1'}",
+		"store: {type: etcd, etcd: {addresses: [unused]}}, extraEnv: {LOCKSIDECAR_ETCD_ADDRS: 'a:1'}",
 		"redis: {addresses: ['redis://a'], tls: {enabled: true}}, extraEnv: {LOCKSIDECAR_REDIS_TLS: 'false'}",
 		"redis: {addresses: [unused]}, injector: {enabled: false}",
 		"redis: {addresses: [unused]}, store: {type: postgres, postgres: {existingSecret: a}}",
@@ -156,6 +157,7 @@ func TestKeyWithoutAValueIsNamed(t *testing.T) {
 	for _, path := range []string{
 		"locks.keyPrefix", "locks.ttl", "locks.maxHold", "locks", "redis.addresses", "redis.mode", "redis.sentinel",
 		"redis.tls", "redis.tls.enabled", "termination", "api", "admin", "probes", "resources", "resources.profile",
+		"store", "store.type", "securityContext",
 	} {
 		text, err := json.Marshal(minimal().with(path, nil))
 		verify.NoError(t, err)
@@ -168,4 +170,31 @@ func TestKeyWithoutAValueIsNamed(t *testing.T) {
 	wantWarning(t, anAddress+"locks: {keyPrefix: null}, extraEnv: {LOCKSIDECAR_KEY_PREFIX: 'shop:'}", "")
 	wantWarning(t, anAddress+"termination: {mode: release, grace: null}", "")
 	wantWarning(t, anAddress+"locks: {metricKeys: null}", "")
+}
+
+// Helm removes the default of a key that is null. That must fail, or equal the default.
+func TestNullChangesNoStore(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		base              func() values
+		path              string
+		refused, harmless []string
+	}{
+		{leases, "store.kubernetes", []string{"", ".createRBAC"}, []string{".leaseNamespace", ".serviceAccounts", ".otherLeases"}},
+		{postgres, "store.postgres", []string{"", ".urlKey"}, []string{".schema", ".passwordKey", ".listenURLKey", ".tlsSecret"}},
+		{func() values { return etcd("a:1") }, "store.etcd", []string{"", ".passwordKey", ".tls", ".tls.caKey"}, []string{".existingSecret", ".tls.enabled", ".tls.existingSecret"}},
+		{minimal, "store", nil, []string{".kubernetes", ".postgres", ".etcd", ".zookeeper"}},
+	} {
+		for _, key := range tt.refused {
+			_, err := helm(chartDir, tt.base().with(tt.path+key, nil), kube)
+			verify.Contains(t, "the error", fmt.Sprint(err), tt.path+key+" has no value")
+		}
+
+		want := install(t, chartDir, tt.base())
+		for _, key := range tt.harmless {
+			if diff := cmp.Diff(want, install(t, chartDir, tt.base().with(tt.path+key, nil))); diff != "" {
+				t.Errorf("%s (-default +null):\n%s", tt.path+key, diff)
+			}
+		}
+	}
 }

@@ -132,14 +132,10 @@ func TestNotesNameTheStoresThatNamespacesShare(t *testing.T) {
 	}
 }
 
-func TestUpgradeWithReusedValuesMovesNoLease(t *testing.T) {
+func TestUpgradeMovesNoLease(t *testing.T) {
 	t.Parallel()
-	const storeID = "default-eb36fb49" // the label that version 0.4.0 gives its policy and pods with these values
-	v := ciValues(t)["kubernetes"]
-	chart := loadChart(t, chartDir)
-	chart.Values = nil
-	readYAML(t, "testdata/values-0.4.0.yaml", &chart.Values)
-	objects := decodeFiles(t, helmTemplate(t, chart, v))
+	const storeID = "default-eb36fb49" // running pods have this label
+	objects := install(t, chartDir, ciValues(t)["kubernetes"])
 
 	injected := newCluster(t, objects).create(t, pod(t, "")).pod
 	sidecar := injected.Spec.InitContainers[0]

@@ -71,19 +71,18 @@ func TestOverlappingReleases(t *testing.T) {
 func TestEtcdStoreInheritsNoRedisSettings(t *testing.T) {
 	v := minimal().with("redis.restartGuard", "30s").with("redis.db", 3).with("redis.minReplicas", 1).
 		with("redis.existingSecret", "login").with("redis.tls.serverName", "redis.example").
-		with("stores.payments.mode", "etcd").with("stores.payments.addresses", []any{"etcd:2379"})
-	etcdOnly := values{}.with("redis.mode", "etcd").with("redis.addresses", []any{"etcd:2379"})
+		with("stores.payments.type", "etcd").with("stores.payments.etcd.addresses", []any{"etcd:2379"})
 
 	c := installed(t, v)
 	app := pod(t, "", "store", "payments")
-	c.checkMutation(t, app, withSidecar(t, app, etcdOnly))
+	c.checkMutation(t, app, withSidecar(t, app, etcd("etcd:2379")))
 	c.checkMutation(t, pod(t, ""), withSidecar(t, pod(t, ""), v))
 }
 
 func TestVerifyCAOnlyReachesOnlyRedisStores(t *testing.T) {
 	v := minimal().with("redis.addresses", []any{"valkeys://cache:6379"}).
 		with("redis.tls.existingSecret", "ca").with("redis.tls.verifyCAOnly", true).
-		with("stores.payments.mode", "etcd").with("stores.payments.addresses", []any{"etcd:2379"})
+		with("stores.payments.type", "etcd").with("stores.payments.etcd.addresses", []any{"etcd:2379"})
 	c := installed(t, v)
 
 	setting := corev1.EnvVar{Name: "LOCKSIDECAR_REDIS_TLS_VERIFY_CA_ONLY", Value: "true"}
@@ -162,7 +161,12 @@ func TestPostgresCredentialsComeFromSecrets(t *testing.T) {
 
 // zookeeper returns the required values for ZooKeeper.
 func zookeeper(addresses ...any) values {
-	return values{}.with("store.type", "zookeeper").with("redis.addresses", addresses)
+	return values{}.with("store.type", "zookeeper").with("store.zookeeper.addresses", addresses)
+}
+
+// etcd returns the required values for etcd.
+func etcd(addresses ...any) values {
+	return values{}.with("store.type", "etcd").with("store.etcd.addresses", addresses)
 }
 
 func TestZooKeeperSettings(t *testing.T) {
@@ -187,18 +191,24 @@ func TestZooKeeperSettings(t *testing.T) {
 }
 
 func TestZooKeeperAmongSeveralStores(t *testing.T) {
+	addresses := []any{"other:1"}
 	sentinel := func() values {
 		return minimal().with("redis.mode", "sentinel").with("redis.sentinel.master", "main").with("redis.sentinel.passwordKey", "sentinel").
 			with("redis.restartGuard", "30s").with("redis.db", 3).with("redis.existingSecret", "login")
 	}
 	for name, tt := range map[string]struct{ v, equivalent values }{
-		"inherits no Redis settings": {sentinel().with("stores.other.type", "zookeeper"), zookeeper("other:1")},
-		"is inherited":               {zookeeper("zk:2181"), zookeeper("other:1")},
-		"beside Redis":               {zookeeper("zk:2181").with("stores.other.type", "redis"), minimal().with("redis.addresses", []any{"other:1"})},
+		"inherits no Redis settings": {
+			sentinel().with("stores.other.type", "zookeeper").with("stores.other.zookeeper.addresses", addresses),
+			zookeeper(addresses...),
+		},
+		"beside Redis": {
+			zookeeper("zk:2181").with("stores.other.mode", "single").with("stores.other.addresses", addresses),
+			minimal().with("redis.addresses", addresses),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			app := pod(t, "", "store", "other")
-			installed(t, tt.v.with("stores.other.addresses", []any{"other:1"})).checkMutation(t, app, withSidecar(t, app, tt.equivalent))
+			installed(t, tt.v).checkMutation(t, app, withSidecar(t, app, tt.equivalent))
 		})
 	}
 }

@@ -122,7 +122,7 @@ spec:
     - name: accounts
       expression: {{ toJson .accounts | squote }}
     - name: other_leases
-      expression: {{ toJson .settings.store.kubernetes.otherLeases | squote }}
+      expression: {{ .settings.store.kubernetes.otherLeases | default list | toJson | squote }}
     - name: is_subject
       expression: request.userInfo.username in variables.accounts || request.userInfo.?groups.orValue([]).exists(g, g in variables.accounts)
     # The stored Lease decides, so that adding the label to another program's Lease does not help.

@@ -9,19 +9,19 @@ in the library chart, which the Kustomize component's generator gives a placehol
 {{- $usable := false -}}
 {{- range . -}}
   {{- /* A pod's annotation can remove tls.existingSecret, but not tls.enabled. */ -}}
-  {{- if not (include "locksidecar.addressMistake" (dict "store" . "tls" .redis.tls.enabled)) -}}
+  {{- if not (include "locksidecar.addressMistake" (dict "store" . "tls" .connection.tls.enabled)) -}}
     {{- $usable = true -}}
   {{- end -}}
 {{- end -}}
 {{- if not $usable -}}
-  {{- fail (include "locksidecar.addressMistake" (dict "store" .default "tls" .default.redis.tls.enabled)) -}}
+  {{- fail (include "locksidecar.addressMistake" (dict "store" .default "tls" .default.connection.tls.enabled)) -}}
 {{- end -}}
 {{- end }}
 
 {{/* Describes a mistake in the addresses of .store, if there is one. .tls is not empty if the pod uses TLS. */}}
 {{- define "locksidecar.addressMistake" -}}
 {{- $s := .store -}}
-{{- $type := ternary $s.redis.mode "redis" (has $s.redis.mode (list "etcd" "zookeeper")) -}}
+{{- $type := $s.store.type -}}
 {{- $schemes := ternary (list "redis" "rediss" "valkey" "valkeys" "unix") (list) (eq $type "redis") -}}
 {{- $tls := and .tls (not (hasKey $s.extraEnv "LOCKSIDECAR_REDIS_TLS")) -}}
 {{- $overridden := hasKey $s.extraEnv (printf "LOCKSIDECAR_%s_ADDRS" (upper $type)) -}}
@@ -29,11 +29,11 @@ in the library chart, which the Kustomize component's generator gives a placehol
 {{- $path := $s.connectionPath -}}
 {{- with $s.storeName -}}
   {{- $path = print "stores." . -}}
-  {{- if hasKey (get $s.stores .) $type }}{{ $path = print $path "." $type }}{{ end -}}
+  {{- if ne $type "redis" }}{{ $path = print $path "." $type }}{{ end -}}
 {{- end -}}
 
 {{- $mistake := "" -}}
-{{- range $s.redis.addresses -}}
+{{- range $s.connection.addresses -}}
   {{- /* Any other variable could contain the port. */ -}}
   {{- $address := regexReplaceAll (include "locksidecar.podVariablePattern" $) . "name" | lower -}}
   {{- $scheme := regexFind `^[-+.a-z0-9]+://` $address | trimSuffix "://" -}}

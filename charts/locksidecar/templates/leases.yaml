@@ -4,7 +4,7 @@
 {{- if and (eq $name "default") (eq $s.store.type "kubernetes") }}
 {{- /* The pods of helm test run in the release's namespace, so they need an account there. */}}
 {{- $account := print (include "locksidecar.fullname" $) "-test" }}
-{{- $_ := set $s.store.kubernetes "serviceAccounts" (append $s.store.kubernetes.serviceAccounts $account) }}
+{{- $_ := set $s.store.kubernetes "serviceAccounts" (append ($s.store.kubernetes.serviceAccounts | default list) $account) }}
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -1,61 +1,48 @@
 {{/*
-etcd and ZooKeeper have their own values, store.etcd and store.zookeeper. The same keys
-under redis also configure them, as released charts require.
+Returns the values that connect to the selected store: redis, store.etcd or store.zookeeper.
+A key that the store lacks is empty, so only Redis has a mode. Leases and PostgreSQL have none of the keys.
 */}}
-
-{{/* The defaults of store.etcd and store.zookeeper, and of the same keys under redis. */}}
-{{- define "locksidecar._connectionDefaults" -}}
-addresses: []
-existingSecret: ""
-usernameKey: ""
-passwordKey: password
-tls: {enabled: false, existingSecret: "", caKey: ca.crt, certKey: "", keyKey: ""}
-{{- end }}
-
-{{/* Returns the complete store.etcd or store.zookeeper, or nothing if both have only their defaults. */}}
-{{- define "locksidecar._ownValues" -}}
-{{- $store := .store | default dict -}}
-{{- $defaults := include "locksidecar._connectionDefaults" . | fromYaml -}}
-{{- range $type := list "etcd" "zookeeper" -}}
-{{- $own := mergeOverwrite (deepCopy $defaults) (deepCopy (get $store $type | default dict)) -}}
-{{- if ne (toJson $own) (toJson $defaults) -}}
-{{- if ne (toString $store.type) $type -}}
-{{- fail (printf "store.%s has no effect without store.type=%s. Set the type, or remove these values" $type $type) -}}
+{{- define "locksidecar._connection" -}}
+{{- include "locksidecar._requireValues" (list . "store.type") -}}
+{{- $type := .store.type -}}
+{{- $connection := dict "mode" "" "addresses" list "existingSecret" "" "sentinel" dict "tls" (dict "enabled" false "existingSecret" "") -}}
+{{- if eq $type "redis" -}}
+  {{- include "locksidecar._requireValues" (list . "redis.mode" "redis.addresses" "redis.sentinel" "redis.tls.enabled") -}}
+  {{- $connection = mergeOverwrite $connection .redis -}}
+{{- else if has $type (list "etcd" "zookeeper") -}}
+  {{- include "locksidecar._requireValues" (list . (printf "store.%s.passwordKey" $type) (printf "store.%s.tls.caKey" $type)) -}}
+  {{- $connection = mergeOverwrite $connection (get .store $type) -}}
 {{- end -}}
-{{- toYaml $own -}}
-{{- end -}}
-{{- end -}}
+{{- toYaml $connection -}}
 {{- end }}
 
 {{/*
-Returns .redis, with the store's own values if it has any. The two forms are never
-combined, because values under redis may be left over from a Redis store.
+Fails if the default store's values are under the key of another store, where they would have no effect.
+Beside Leases and PostgreSQL, redis may be set, because the entries of stores inherit it.
 */}}
-{{- define "locksidecar._connection" -}}
-{{- $redis := deepCopy (.redis | default dict) -}}
-{{- with $own := include "locksidecar._ownValues" . | fromYaml -}}
-{{- $defaults := include "locksidecar._connectionDefaults" . | fromYaml -}}
-{{- with include "locksidecar._difference" (dict "own" $own "other" $redis "ignored" $defaults) -}}
-{{- fail (printf "store.%s.%s and redis.%s differ. Set all of the store's values under store.%s, and remove redis.%s (with reused values: --set redis.%s=null)" $.store.type . . $.store.type . .) -}}
+{{- define "locksidecar._checkPlacement" -}}
+{{- range $type := list "etcd" "zookeeper" -}}
+  {{- if eq $type $.store.type -}}
+    {{- /* The ID of an etcd store depends on redis.sentinel.master, so that value may stay. */ -}}
+    {{- with include "locksidecar._changedKey" (omit ($.redis | default dict) "sentinel") -}}
+      {{- fail (printf "redis.%s cannot be set with store.type=%s. Set the store's addresses, credentials and TLS under store.%s, and remove the values under redis" . $type $type) -}}
+    {{- end -}}
+  {{- else if include "locksidecar._changedKey" (get $.store $type | default dict) -}}
+    {{- fail (printf "store.%s has no effect without store.type=%s. Set the type, or remove these values" $type $type) -}}
+  {{- end -}}
 {{- end -}}
-{{- /* The label of a store depends on these defaults, which redis=null removes. */ -}}
-{{- $redis = mergeOverwrite (dict "mode" "single" "db" 0 "sentinel" (dict "master" "")) $redis $own -}}
-{{- end -}}
-{{- toYaml $redis -}}
 {{- end }}
 
-{{/* Returns the path of a key that has different values in .own and .other, unless .other has the value of .ignored. */}}
-{{- define "locksidecar._difference" -}}
-{{- $path := "" -}}
-{{- range $key, $own := .own -}}
-{{- $other := index $.other $key -}}
-{{- $ignored := index $.ignored $key -}}
-{{- if or $path (kindIs "invalid" $other) -}}
-{{- else if kindIs "map" $own -}}
-{{- with include "locksidecar._difference" (dict "own" $own "other" $other "ignored" ($ignored | default dict)) }}{{ $path = print $key "." . }}{{ end -}}
-{{- else if not (has (toJson $other) (list (toJson $own) (toJson $ignored))) -}}
-{{- $path = $key -}}
+{{/* Takes redis, store.etcd or store.zookeeper, and returns the path of a key that has neither its default nor an empty value. */}}
+{{- define "locksidecar._changedKey" -}}
+{{- $defaults := dict "mode" "single" "passwordKey" "password" "caKey" "ca.crt" -}}
+{{- $paths := list -}}
+{{- range $key, $value := . -}}
+  {{- if kindIs "map" $value -}}
+    {{- with include "locksidecar._changedKey" $value }}{{ $paths = append $paths (print $key "." .) }}{{ end -}}
+  {{- else if and $value (ne (toString $value) (get $defaults $key)) -}}
+    {{- $paths = append $paths $key -}}
+  {{- end -}}
 {{- end -}}
-{{- end -}}
-{{- $path -}}
+{{- first $paths | default "" -}}
 {{- end }}

@@ -1,31 +1,21 @@
 {{/*
-Returns .values with a complete .store, in which only the selected store has settings.
-Those of etcd and ZooKeeper are in .redis, and .connectionPath says where the user sets them.
-.namespace is the release's. The defaults are repeated here, because helm upgrade
---reuse-values ignores keys that are new in values.yaml. Every template must likewise work without
-any value that was added after 0.1.0.
+Returns .values, with the result of locksidecar._connection in .connection. .connectionPath says
+where the user sets those values. .namespace is the release's.
 
 Leases per namespace are safer than the default, but a new default would move live locks in an upgrade.
 */}}
 {{- define "locksidecar._withStore" -}}
-{{- $store := mergeOverwrite (dict
-  "type" "redis"
-  "kubernetes" (dict "namespaces" list "serviceAccounts" list "leaseNamespace" "" "otherLeases" list "createRBAC" true)
-  "postgres" (dict "existingSecret" "" "urlKey" "url" "passwordKey" "" "listenURLKey" "" "tlsSecret" "" "schema" ""))
-  (deepCopy (.values.store | default dict)) -}}
-{{- $defaultLeaseNamespace := not $store.kubernetes.leaseNamespace -}}
-{{- $_ := set $store.kubernetes "leaseNamespace" ($store.kubernetes.leaseNamespace | default .namespace) -}}
-{{- $redis := include "locksidecar._connection" .values | fromYaml -}}
-{{- $usesOwnValues := or (include "locksidecar._ownValues" .values) (and (has $store.type (list "etcd" "zookeeper")) (not $redis.addresses)) -}}
-{{- $connectionPath := ternary (print "store." $store.type) "redis" (not (empty $usesOwnValues)) -}}
-{{- if eq $store.type "etcd" -}}
-{{- $_ = set $redis "mode" "etcd" -}}
-{{- else if eq $store.type "zookeeper" -}}
-{{- /* No value can name this mode. locksidecar._check rejects a mode that it replaces. */ -}}
-{{- $redis = merge (dict "mode" "zookeeper" "replacedMode" $redis.mode) $redis -}}
-{{- else if ne $store.type "redis" -}}
-{{- $redis = dict "mode" "" "addresses" list "existingSecret" "" "sentinel" dict "tls" (dict "enabled" false "existingSecret" "") -}}
+{{- $s := deepCopy .values -}}
+{{- $_ := set $s "connection" (include "locksidecar._connection" $s | fromYaml) -}}
+{{- $_ = set $s "connectionPath" (ternary "redis" (print "store." $s.store.type) (eq $s.store.type "redis")) -}}
+{{- $_ = set $s "extraEnv" ($s.extraEnv | default dict) -}}
+{{- $_ = set $s "releaseNamespace" .namespace -}}
+{{- if eq $s.store.type "kubernetes" -}}
+  {{- include "locksidecar._requireValues" (list $s "store.kubernetes.createRBAC") -}}
+  {{- $_ = set $s "defaultLeaseNamespace" (not $s.store.kubernetes.leaseNamespace) -}}
+  {{- $_ = set $s.store.kubernetes "leaseNamespace" ($s.store.kubernetes.leaseNamespace | default .namespace) -}}
+{{- else if eq $s.store.type "postgres" -}}
+  {{- include "locksidecar._requireValues" (list $s "store.postgres.urlKey") -}}
 {{- end -}}
-{{- $extraEnv := .values.extraEnv | default dict -}}
-{{- merge (dict "store" $store "redis" $redis "connectionPath" $connectionPath "extraEnv" $extraEnv "releaseNamespace" .namespace "defaultLeaseNamespace" $defaultLeaseNamespace) (omit .values "store" "redis" "extraEnv") | toYaml -}}
+{{- toYaml $s -}}
 {{- end }}
