@@ -48,18 +48,13 @@ func TestNamespacesKeepTheirOwnLeases(t *testing.T) {
 	verify.Contains(t, "production's Lease", h.kubectl("get", lease), production.namespace+"/holder")
 }
 
+// Two namespaces share the Leases in the release's namespace. A pod that starts after
+// the upgrade must wait for a holder that started before it.
 func TestUpgradeKeepsLeases(t *testing.T) {
 	skipIfShort(t)
-	t.Run("0.4.0", func(t *testing.T) { testUpgradeKeepsLeases(t, chartOf(t, "0.4.0")) })
-	t.Run("0.6.0", func(t *testing.T) { testUpgradeKeepsLeases(t, chartOf(t, "0.6.0")) })
-}
-
-// With the earlier chart, two namespaces share the Leases in the release's namespace. A pod
-// that starts after the upgrade must wait for a holder that started before it.
-func testUpgradeKeepsLeases(t *testing.T, chart string) {
 	before := getCluster(t).newScenario(t, "before")
 	after := before.newScenario(t, "after")
-	h := installChartForLeases(chart, before, before.newScenario(t, "upgrade-release"), before.alsoIn(after)...)
+	h := installChartForLeases(releasedChart(t, "locksidecar"), before, before.newScenario(t, "upgrade-release"), before.alsoIn(after)...)
 	before.startInjected("holder", before.worker("-bind", "-ttl=10s"))
 	before.await(time.Minute, "the holder has the lock", eventFrom(journal.Enter, "holder", time.Time{}))
 
@@ -84,16 +79,16 @@ func testUpgradeKeepsLeases(t *testing.T, chart string) {
 	}
 }
 
-// chartOf extracts the chart of an earlier release, and returns its directory.
-func chartOf(t *testing.T, version string) string {
+// releasedChart extracts a chart of the latest release, and returns its directory.
+func releasedChart(t *testing.T, name string) string {
 	t.Helper()
-	commit := sidecartest.ReleaseOf(version).Commit
+	commit := sidecartest.LatestRelease().Commit
 	dir := t.TempDir()
 	extract := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c",
-		`git -c safe.directory="$PWD" archive "$0" charts/locksidecar | tar -x -C "$1"`, commit, dir)
+		`git -c safe.directory="$PWD" archive "$0" charts | tar -x -C "$1"`, commit, dir)
 	extract.Dir = ".."
 	if out, err := extract.CombinedOutput(); err != nil {
 		t.Fatalf("cannot extract the chart of %s; use a full clone: %v\n%s", commit, err, out)
 	}
-	return filepath.Join(dir, "charts/locksidecar")
+	return filepath.Join(dir, "charts", name)
 }

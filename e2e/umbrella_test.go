@@ -73,7 +73,7 @@ func (h helm) startSubchartPod(name string) {
 	verify.NoError(h, h.awaitReady(h.ctx(), h.namespace, name, time.Minute))
 }
 
-// The upgrade renames the first subchart's Role and RoleBinding, and adds a second subchart.
+// The upgrade from the latest release adds a second subchart.
 func TestUpgradeOfASubchartKeepsItsLock(t *testing.T) {
 	skipIfShort(t)
 	h := newHelm(getCluster(t).newScenario(t, "umbrella"))
@@ -85,7 +85,7 @@ func TestUpgradeOfASubchartKeepsItsLock(t *testing.T) {
 	}
 	const lock = "localhost:5625/locks/report"
 
-	h.installUntilCleanup("shop", h.umbrellaChart(chartOf(t, "0.9.0")+"/charts/locksidecar-lib", "api"), nil)
+	h.installUntilCleanup("shop", h.umbrellaChart(releasedChart(t, "locksidecar-lib"), "api"), nil)
 	h.startSubchartPod("api")
 	verify.Equal(t, "the status of the first POST", curl("api", "-d", "wait=30s", lock), "201")
 

@@ -50,7 +50,7 @@ func (term terminal) settings(pod corev1.PodTemplateSpec) map[string]string {
 	}
 
 	for name := range settings {
-		if strings.HasPrefix(name, "CHART_") { // these exist only for references
+		if strings.HasPrefix(name, "CHART_") { // the latest release's chart has these only for references
 			delete(settings, name)
 		}
 	}
