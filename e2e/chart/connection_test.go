@@ -28,12 +28,12 @@ func TestIDsOfEtcdAndZooKeeperAreStable(t *testing.T) {
 	t.Parallel()
 	const namedEtcd = "stores: {a: {type: etcd, etcd: {addresses: ['a:1']}}}"
 	for text, want := range map[string]string{
-		"store: {type: etcd, etcd: {addresses: ['a:1']}}":              "ID1",
-		"store: {type: etcd, etcd: {addresses: ['a:1']}}, redis: null": "ID1",
-		"store: {type: zookeeper, zookeeper: {addresses: ['a:1']}}":    "ID2",
+		"store: {type: etcd, etcd: {addresses: ['a:1']}}":              "default-172ffb1f",
+		"store: {type: etcd, etcd: {addresses: ['a:1']}}, redis: null": "default-172ffb1f",
+		"store: {type: zookeeper, zookeeper: {addresses: ['a:1']}}":    "default-ec0fc126",
 
-		"redis: {addresses: ['b:1'], db: 3}, " + namedEtcd:                                    "ID3",
-		"redis: {addresses: ['b:1'], mode: sentinel, sentinel: {master: main}}, " + namedEtcd: "ID4",
+		"redis: {addresses: ['b:1'], db: 3}, " + namedEtcd:                                    "a-172ffb1f",
+		"redis: {addresses: ['b:1'], mode: sentinel, sentinel: {master: main}}, " + namedEtcd: "a-394d503f",
 	} {
 		store, _, _ := strings.Cut(want, "-")
 		admitted := installed(t, parseValues(t, text)).mustAdmit(t, pod(t, "", "store", store))
