@@ -1,6 +1,8 @@
 package upgrade
 
 import (
+	"os"
+	"regexp"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -15,9 +17,12 @@ func TestUpgradesOfTheInjector(t *testing.T) {
 	const (
 		redis   = "--set 'redis.addresses={redis:6379},redis.existingSecret=login,redis.db=3'"
 		etcd    = "--set 'redis.mode=etcd,redis.addresses={etcd:2379},redis.existingSecret=login,redis.usernameKey=user'"
-		ownEtcd = "--set 'store.type=etcd,store.etcd.addresses={etcd:2379},store.etcd.existingSecret=login,store.etcd.usernameKey=user'"
 		upgrade = "helm upgrade locksidecar ./chart "
 	)
+
+	page, err := os.ReadFile("../../docs/operate/upgrading.md")
+	verify.NoError(t, err)
+	moveEtcd := regexp.MustCompile(`(?m)^--set redis=null .*`).Find(page)
 
 	c := startCluster(t)
 	for _, helm := range []string{"helm3", "helm4"} {
@@ -26,7 +31,7 @@ func TestUpgradesOfTheInjector(t *testing.T) {
 			"reset then reuse": {redis, upgrade + "--reset-then-reuse-values"},
 			"etcd under redis": {
 				etcd,
-				mustFail(upgrade+"--reset-then-reuse-values", "store.etcd") + "\n" + upgrade + "--reset-then-reuse-values --set redis=null " + ownEtcd,
+				mustFail(upgrade+"--reset-then-reuse-values", "store.etcd") + "\n" + upgrade + "--reset-then-reuse-values " + string(moveEtcd),
 			},
 		} {
 			t.Run(helm+"/"+name, func(t *testing.T) {
