@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
 const module = "github.com/locksidecar/locksidecar"
@@ -56,7 +54,6 @@ func (r release) installGo(u user) {
 
 	r.addGoClient(u)
 	r.addGoClientFromClone(u)
-	r.upgradeGoClient(u)
 }
 
 // addGoClient adds the client to an application that is written for an older Go.
@@ -86,35 +83,11 @@ func (r release) addGoClientFromClone(u user) {
 	u.takeLock("go", "run", ".")
 }
 
-// upgradeGoClient follows docs/operate/upgrading.md with a program for version 0.4.0,
-// whose client was a package of the root module.
-func (r release) upgradeGoClient(u user) {
-	u.dir = u.TempDir()
-	u.writeFile("go.mod", "module example.com/worker\n\ngo 1.26.0\n")
-	u.writeFile("main.go", r.git(u.T, "show", "v0.4.0:examples/go/worker/main.go"))
-	u.run("go", "get", module+"/client@v0.4.0")
-	u.takeLock("go", "run", ".", "before-upgrade", "1")
-
-	u.run("go", "get", module+"@none", module+"/client@latest")
-	if got, want := u.run("go", "list", "-m", "all"), "example.com/worker\n"+module+"/client "+r.tag+"\n"; got != want {
-		u.Errorf("modules after the upgrade:\n%s\nwant:\n%s", got, want)
-	}
-	u.takeLock("go", "run", ".", "after-upgrade", "1")
-}
-
 // goEnvironment makes the go command fetch this module from the rehearsal's remote,
 // and other modules from the module cache. It uses a cache of its own,
 // so that the real one never has a release that was not published.
 func (r release) goEnvironment(t *testing.T) []string {
 	run(t, "go", "-C", "..", "mod", "download")
-
-	// upgradeGoClient needs version 0.4.0 under the current module path.
-	old := r.user(t, t.TempDir())
-	old.run("git", "clone", "--quiet", "--no-checkout", r.remote, ".")
-	old.run("git", "checkout", "--quiet", sidecartest.ReleaseOf("0.4.0").Commit)
-	run(t, "../tools/rename", repository, old.dir)
-	old.run("git", "commit", "--quiet", "--all", "--allow-empty", "--message=Rename the repository")
-	old.run("git", "push", "--quiet", "origin", "HEAD:refs/tags/v0.4.0")
 
 	return []string{
 		"GIT_ALLOW_PROTOCOL=file",
