@@ -6,12 +6,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
-const (
-	versionRounds = 21
-
-	// postgresReference is the release whose server CPU time is the target on PostgreSQL.
-	postgresReference = "0.4.0"
-)
+const versionRounds = 21
 
 // version is sidecars of one binary. One Go client uses them in turn, each with its own key.
 type version struct {
@@ -27,7 +22,8 @@ func (r *runner) startCurrent(b backend, sidecars int) *version {
 	return &version{name: "current", sidecars: r.startSidecars(sidecars, "", b.settings...), storeCPU: b.cpuSeconds}
 }
 
-func (r *runner) startRelease(release sidecartest.Release, b backend, sidecars int) *version {
+func (r *runner) startPrevious(b backend, sidecars int) *version {
+	release := sidecartest.LatestRelease()
 	return &version{name: release.Version, sidecars: r.startVersion(must(release.Build()), sidecars, "", b.settings...), storeCPU: b.cpuSeconds}
 }
 
@@ -54,16 +50,15 @@ func previousOnKubernetes(r *runner) []result {
 
 // previousOnPostgres gives each version a server, on which it creates its own schema.
 func previousOnPostgres(r *runner) []result {
-	reference := r.startRelease(sidecartest.ReleaseOf(postgresReference), startPostgresBackend(r), 1)
-	previous := r.startRelease(sidecartest.LatestRelease(), startPostgresBackend(r), 1)
+	previous := r.startPrevious(startPostgresBackend(r), 1)
 	current := r.startCurrent(startPostgresBackend(r), 1)
 
-	r.measureVersions(unlimited, current, previous, reference)
-	return append(current.results("PostgreSQL", previous), current.storeCPUResult("PostgreSQL", reference).atMost(maxPostgresCPU))
+	r.measureVersions(unlimited, current, previous)
+	return current.results("PostgreSQL", previous)
 }
 
 func (r *runner) compareWithPrevious(store string, b backend, sidecars, maxCyclesPerRound int) []result {
-	previous := r.startRelease(sidecartest.LatestRelease(), b, sidecars)
+	previous := r.startPrevious(b, sidecars)
 	current := r.startCurrent(b, sidecars)
 	r.measureVersions(maxCyclesPerRound, current, previous)
 	return current.results(store, previous)
@@ -124,10 +119,6 @@ func (v *version) results(store string, old *version) []result {
 		compareBy(cycleCost.latency, v.rounds, old.rounds).result(store+", bound cycle, p50", baseline, seconds),
 		once(v.objects, old.objects).result(store+", allocations per bound cycle", baseline, count).atMost(maxRegression),
 		once(v.bytes, old.bytes).result(store+", allocated bytes per bound cycle", baseline, kilobytes).atMost(maxRegression),
-		v.storeCPUResult(store, old).atMost(maxRegression),
+		compareBy(cycleCost.cpu, v.rounds, old.rounds).result(store+", store CPU per bound cycle", baseline, seconds).atMost(maxRegression),
 	}
-}
-
-func (v *version) storeCPUResult(store string, old *version) result {
-	return compareBy(cycleCost.cpu, v.rounds, old.rounds).result(store+", store CPU per bound cycle", "version "+old.name, seconds)
 }

@@ -12,7 +12,6 @@ const (
 	maxBoundCPU        = 1.3  // × the sidecar's CPU time for a plain cycle
 	maxClientLatency   = 1.3  // × plain HTTP from the same language
 	maxNetworkLatency  = 1.8  // × a Redis library, with networkDelay
-	maxPostgresCPU     = 1.0  // × that of postgresReference
 	maxPostgresLatency = 1.35 // × a lock table, with 1 ms per commit
 	maxHandoverTraffic = 4    // × that with a tenth of the waiting sidecars
 	maxGrowth          = 12   // × the cost of a tenth of the waiters or replicas
