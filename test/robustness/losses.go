@@ -16,14 +16,9 @@ import (
 
 var lostSeries = regexp.MustCompile(`(?m)^locksidecar_locks_lost_total\{cause="(\w+)"\} ([1-9]\d*)$`)
 
-// recordLossReports reads the logs and the metrics of the sidecars under test, which must
-// still be running.
+// recordLossReports reads the logs and the metrics of the sidecars, which must still be running.
 func (b *testbed) recordLossReports() {
 	for i, s := range b.sidecars {
-		if len(s.logsUnderTest) == 0 {
-			continue
-		}
-
 		// The log is written asynchronously, and an abandoned lock can expire meanwhile.
 		var report history.LossReport
 		poll(func() bool {
@@ -38,7 +33,7 @@ func (b *testbed) recordLossReports() {
 func (s *sidecar) readLossReport(index int) history.LossReport {
 	report := history.LossReport{Sidecar: index}
 	var adminAddr string
-	for _, path := range s.logsUnderTest {
+	for _, path := range s.logs {
 		log, err := os.ReadFile(path)
 		if err != nil {
 			s.bed.t.Error(err)

@@ -60,7 +60,7 @@ var (
 	expectMixedQueue = expect(queueKey, history.Counts{history.ToOld: 1, history.FromOld: 1})
 )
 
-// jobMinimums apply to the 27 ticks of TestScheduledJobs. The first run of a third is made to
+// jobMinimums apply to the 24 ticks of TestScheduledJobs. The first run of a third is made to
 // fail, and that of another third is killed.
 var jobMinimums = history.Counts{
 	history.Successes: 5, history.Takeovers: 2, history.FailedRuns: 2, history.KilledRuns: 2, history.Skips: 5,

@@ -69,7 +69,7 @@ func TestScriptedScenarios(t *testing.T) {
 
 	for i, word := range script {
 		results := strings.Split(word, ",")[scriptedRuns[i]:]
-		runInTurn(t, "0.9.1/queue/7", func(t *testing.T) {
+		runInTurn(t, "queue/7", func(t *testing.T) {
 			if len(results) == 0 {
 				t.SkipNow()
 			}

@@ -41,7 +41,6 @@ func lossExamples() map[string][]example {
 		"loss-reports": {
 			{"logged once", lostBy("expired").logging("expired"), false},
 			{"not logged", lostBy("expired").logging(), true},
-			{"not logged by an earlier release", lostBy("expired"), false},
 			{"not logged by a killed process", killed.logging(), false},
 			{"logged twice", lostBy("expired").logging("expired", "expired"), true},
 			{"logged with another cause", lostBy("gone").under(Outage, LosesData, 2, 3).logging("expired"), true},

@@ -23,7 +23,6 @@ type View struct {
 func (v View) explains() bool { return v.Holder != "" || v.Reason != "" }
 
 // checkViews finds a response that calls an unavailable key free, or gives no reason.
-// Earlier releases are exempt.
 func checkViews(h History) (found []Violation) {
 	grants := make(map[string][]Claim)
 	for _, c := range h.grants() {
@@ -35,7 +34,7 @@ func checkViews(h History) (found []Violation) {
 	}
 
 	for _, v := range h.Views {
-		if v.explains() || h.IsOld(v.Sidecar) {
+		if v.explains() {
 			continue
 		}
 		if v.State != "free" || v.Status == http.StatusConflict {
@@ -58,7 +57,7 @@ func (h History) ViewSummary() string {
 	n := 0
 	grants := h.grants()
 	for _, v := range h.Views {
-		if !h.IsOld(v.Sidecar) && slices.ContainsFunc(grants, func(c Claim) bool { return c.Key == v.Key && h.contradicts(c, v) }) {
+		if slices.ContainsFunc(grants, func(c Claim) bool { return c.Key == v.Key && h.contradicts(c, v) }) {
 			n++
 		}
 	}

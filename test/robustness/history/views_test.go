@@ -28,7 +28,7 @@ func viewExamples() map[string][]example {
 		{"restart guard named", seen(guarded, View{Status: 404, State: "unknown", Reason: "restart guard"}), false},
 		{"unknown without a reason", seen(held, View{Status: 404, State: "unknown"}), true},
 		{"refused without a reason", seen(of(), View{Status: 409, State: "free"}), true},
-		{"earlier release", seen(old, free), false},
+		{"free at a sidecar of the latest release", seen(old, free), true},
 		{"no view at all", of(unwatched), true},
 	}}
 }

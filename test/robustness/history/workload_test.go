@@ -157,7 +157,7 @@ func TestTotals(t *testing.T) {
 }
 
 func TestJobWorkload(t *testing.T) {
-	jobs := []Job{{Period: time.Minute, Ticks: [][]JobStart{
+	jobs := []Job{{Ticks: [][]JobStart{
 		{jobRun(1, 2, 0), jobExit(3, 0)},
 		{jobRun(61, 62, -1), jobRun(63, 64, 129), jobRun(65, 66, 0)},
 		{jobExit(121, 69)},
