@@ -3,24 +3,25 @@ package compatibility
 import (
 	"encoding/json"
 	"fmt"
-	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 )
 
 func TestChartValues(t *testing.T) {
-	forEachRelease(t, releases, func(t *testing.T, old *version) {
-		compareFacts(t, old, func(v *version) []string {
-			var facts []string
-			for _, chart := range []string{"locksidecar", "locksidecar-lib"} {
-				for _, value := range flattenValues(v.readFile(t, "charts/"+chart+"/values.yaml")) {
-					facts = append(facts, chart+": "+value)
-				}
+	buildBoth(t)
+	compareFacts(t, func(v *version) []string {
+		var facts []string
+		for _, chart := range []string{"locksidecar", "locksidecar-lib"} {
+			for _, value := range flattenValues(v.readFile(t, "charts/"+chart+"/values.yaml")) {
+				facts = append(facts, chart+": "+value)
 			}
-			return facts
-		})
+		}
+		return facts
 	})
 }
 
@@ -45,14 +46,13 @@ func flattenValues(text string) []string {
 // The schema also has the values without a default, such as those below stores, and the
 // choices for a value such as store.type.
 func TestChartSchema(t *testing.T) {
-	forEachRelease(t, releases, func(t *testing.T, old *version) {
-		compareFacts(t, old, func(v *version) []string {
-			var root schema
-			if err := json.Unmarshal([]byte(v.readFile(t, "charts/locksidecar/values.schema.json")), &root); err != nil {
-				t.Fatal(err)
-			}
-			return root.facts("values", root.Definitions)
-		})
+	buildBoth(t)
+	compareFacts(t, func(v *version) []string {
+		var root schema
+		if err := json.Unmarshal([]byte(v.readFile(t, "charts/locksidecar/values.schema.json")), &root); err != nil {
+			t.Fatal(err)
+		}
+		return root.facts("values", root.Definitions)
 	})
 }
 
@@ -99,21 +99,47 @@ func (s *schema) facts(path string, definitions map[string]*schema) []string {
 	)
 }
 
-// The chart must define every annotation that a release documented. The tests
+// The chart must define every annotation that the release documents. The tests
 // in e2e/chart check what the annotations do.
 func TestChartAnnotations(t *testing.T) {
-	forEachRelease(t, releases, func(t *testing.T, old *version) {
-		page := "chart.md"
-		if _, err := os.Stat(filepath.Join(old.sourceDir(), "docs", page)); err != nil {
-			page = "kubernetes.md" // up to version 0.5.0
-		}
+	buildBoth(t)
+	var documented []string
+	for _, cell := range findAll(latest.readFile(t, "docs/chart.md"), "^\\| (`locksidecar.io/[^|]*)") {
+		documented = slices.Concat(documented, findAll(cell, "([\\w-]+)`"))
+	}
 
-		var documented []string
-		for _, cell := range findAll(old.readFile(t, filepath.Join("docs", page)), "^\\| (`locksidecar.io/[^|]*)") {
-			documented = slices.Concat(documented, findAll(cell, "([\\w-]+)`"))
-		}
+	defined := findAll(current.readFile(t, "charts/locksidecar/templates/_helpers.tpl"), `^  "([\w-]+)" \(list `)
+	checkPreserved(t, documented, defined)
+}
 
-		defined := findAll(current.readFile(t, "charts/locksidecar/templates/_helpers.tpl"), `^  "([\w-]+)" \(list `)
-		checkPreserved(t, documented, defined)
+// chartValues are the arguments of --set-string for values that only the templates can judge.
+var chartValues = map[string]string{
+	"redis.mode is single":    "redis.mode=single,redis.addresses={redis:6379}",
+	"redis.mode is etcd":      "redis.mode=etcd,redis.addresses={etcd:2379}",
+	"redis.mode is zookeeper": "redis.mode=zookeeper,redis.addresses={zookeeper:2181}",
+	"store.type is etcd":      "store.type=etcd,store.etcd.addresses={etcd:2379}",
+	"store.type is zookeeper": "store.type=zookeeper,store.zookeeper.addresses={zookeeper:2181}",
+
+	"extraEnv refers to the pod's namespace":           "redis.addresses={redis:6379},extraEnv.LOCKSIDECAR_KEY_PREFIX=$(POD_NAMESPACE):",
+	"extraEnv refers to the variable that it replaces": "redis.addresses={redis:6379},extraEnv.LOCKSIDECAR_KEY_PREFIX=$(LOCKSIDECAR_KEY_PREFIX)shop:",
+}
+
+// The tests in e2e/chart check what the values render.
+func TestChartAcceptsValues(t *testing.T) {
+	helm := filepath.Join(sidecartest.Root, "bin/test/upgrade/helm4/helm") // e2e/upgrade builds it there too
+	compile(t, "go", "build", "-C", filepath.Join(sidecartest.Root, "e2e"), "-o", helm, "helm.sh/helm/v4/cmd/helm")
+	buildBoth(t)
+
+	compareFacts(t, func(v *version) (accepted []string) {
+		chart := filepath.Join(v.sourceDir(), "charts/locksidecar")
+		for name, values := range chartValues {
+			output, err := exec.CommandContext(t.Context(), helm, "template", chart, "--kube-version=1.37.0", "--set-string", values).CombinedOutput()
+			if err == nil {
+				accepted = append(accepted, name)
+			} else if v == latest {
+				t.Errorf("the release refuses %s: %v\n%s", values, err, output)
+			}
+		}
+		return accepted
 	})
 }

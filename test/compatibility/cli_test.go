@@ -13,34 +13,33 @@ import (
 )
 
 func TestCommandsAndFlags(t *testing.T) {
-	forEachRelease(t, releases, func(t *testing.T, old *version) {
-		commands := findAll(old.readFile(t, "docs/commands.md"), `^## locksidecar (\w+)$`)
+	buildBoth(t)
+	commands := findAll(latest.readFile(t, "docs/commands.md"), `^## locksidecar (\w+)$`)
 
-		compareFacts(t, old, func(v *version) []string {
-			var facts []string
-			for _, section := range strings.Split(v.readFile(t, "docs/commands.md"), "\n## locksidecar ")[1:] {
-				command, _, _ := strings.Cut(section, "\n")
-				facts = append(facts, expandAll(section, "^\\| [^|]*`(--[\\w-]+)[^|]*\\| `([^`]+)` \\|", command+" $1 defaults to $2")...)
-			}
+	compareFacts(t, func(v *version) []string {
+		var facts []string
+		for _, section := range strings.Split(v.readFile(t, "docs/commands.md"), "\n## locksidecar ")[1:] {
+			command, _, _ := strings.Cut(section, "\n")
+			facts = append(facts, expandAll(section, "^\\| [^|]*`(--[\\w-]+)[^|]*\\| `([^`]+)` \\|", command+" $1 defaults to $2")...)
+		}
 
-			for _, command := range append(commands, "") {
-				code, help := v.run(t, nil, append(strings.Fields(command), "--help")...)
-				facts = slices.Concat(facts,
-					[]string{fmt.Sprintf("%s --help exits with code %d", command, code)},
-					expandAll(help, `^ +(-\w), (--[\w-]+) `, command+" $1 is short for $2"),
-					expandAll(help, `^ +(?:-\w, )?(--[\w-]+)  `, command+" $1 takes no value"),
-					expandAll(help, `^ +(?:-\w, )?(--[\w-]+) \S+  `, command+" $1 takes a value"),
-					hiddenFlagFacts(t, v, command),
-				)
-			}
-			return facts
-		})
+		for _, command := range append(commands, "") {
+			code, help := v.run(t, nil, append(strings.Fields(command), "--help")...)
+			facts = slices.Concat(facts,
+				[]string{fmt.Sprintf("%s --help exits with code %d", command, code)},
+				expandAll(help, `^ +(-\w), (--[\w-]+) `, command+" $1 is short for $2"),
+				expandAll(help, `^ +(?:-\w, )?(--[\w-]+)  `, command+" $1 takes no value"),
+				expandAll(help, `^ +(?:-\w, )?(--[\w-]+) \S+  `, command+" $1 takes a value"),
+				hiddenFlagFacts(t, v, command),
+			)
+		}
+		return facts
 	})
 }
 
-// hiddenFlags still work, but the help of some versions does not show them.
+// hiddenFlags are accepted by the release, although its help does not show them.
 var hiddenFlags = map[string][]string{
-	"exec": {"--every", "--once", "--min-hold", "--free-on-failure"},
+	"exec": {"--every", "--once", "--free-on-failure"},
 	"lock": {"--min-hold"},
 }
 
@@ -67,22 +66,19 @@ func TestExitCodesAndOutputVariables(t *testing.T) {
 		"wait", "drain", "lock k", "quit", "ls --url unix:///nowhere",
 	}
 
-	forEachRelease(t, releases, func(t *testing.T, old *version) {
-		collect := func(client, server *version) []string {
-			s := server.serve(t, "REDIS_ADDRS="+redistest.Start(t).Addr())
-			s.must(t, http.StatusCreated, "POST", "/locks/lost?renew=false&ttl=1s")
-			s.stream(t, "GET", "/locks/lost", nil)
+	buildBoth(t)
+	collect := func(client, server *version) []string {
+		s := server.serve(t, "REDIS_ADDRS="+redistest.Start(t).Addr())
+		s.must(t, http.StatusCreated, "POST", "/locks/lost?renew=false&ttl=1s")
+		s.stream(t, "GET", "/locks/lost", nil)
 
-			facts := commandFacts(t, client, s, commandLines)
-			s.WaitExit()
-			return facts
-		}
+		facts := commandFacts(t, client, s, commandLines)
+		s.WaitExit()
+		return facts
+	}
 
-		compareFacts(t, old, func(v *version) []string { return collect(v, v) })
-
-		// An application image can contain an older client than its sidecar.
-		compareFacts(t, old, func(v *version) []string { return collect(old, v) })
-	})
+	// An application image can contain an older client than its sidecar.
+	checkPreserved(t, collect(latest, latest), collect(current, current), collect(latest, current))
 }
 
 func TestCommandsForRuns(t *testing.T) {
@@ -101,7 +97,7 @@ func TestCommandsForRuns(t *testing.T) {
 		"schema", "schema --schema pg_x", "schema --role=", "version -o json",
 	}
 
-	forEachRelease(t, releasesWith(runIDs), func(t *testing.T, old *version) { compareCommands(t, old, commandLines) })
+	compareCommands(t, commandLines)
 }
 
 func TestCommandsForLastSuccess(t *testing.T) {
@@ -113,21 +109,19 @@ func TestCommandsForLastSuccess(t *testing.T) {
 		"exec --id 2 --max-delay 1h job -- true", "exec --cron @daily --max-delay nonsense job -- true",
 	}
 
-	forEachRelease(t, releasesWith(lastSuccesses), func(t *testing.T, old *version) { compareCommands(t, old, commandLines) })
+	compareCommands(t, commandLines)
 }
 
 // compareCommands also mixes the versions, because an application image can contain an
 // older or a newer client than its sidecar.
-func compareCommands(t *testing.T, old *version, commandLines []string) {
+func compareCommands(t *testing.T, commandLines []string) {
+	buildBoth(t)
 	collect := func(client, server *version) []string {
 		s := server.serve(t, stores.Single.Start(t).Settings("HOLDER=shop/pod")...)
 		return commandFacts(t, client, s, commandLines)
 	}
 
-	released := collect(old, old)
-	checkPreserved(t, released, collect(current, current))
-	checkPreserved(t, released, collect(old, current))
-	checkPreserved(t, released, collect(current, old))
+	checkPreserved(t, collect(latest, latest), collect(current, current), collect(latest, current), collect(current, latest))
 }
 
 // commandFacts runs command lines, and describes their exit codes and their output

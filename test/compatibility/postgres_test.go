@@ -18,10 +18,9 @@ import (
 // forEachCreator runs test with each version as the one that creates the schema in an
 // empty database.
 func forEachCreator(t *testing.T, test func(t *testing.T, creator, other *version, db *stores.Database)) {
-	forEachRelease(t, releasesWith(recordStores), func(t *testing.T, old *version) {
-		t.Run("old creates", func(t *testing.T) { test(t, old, current, stores.Postgres.Start(t).Database) })
-		t.Run("current creates", func(t *testing.T) { test(t, current, old, stores.Postgres.Start(t).Database) })
-	})
+	buildBoth(t)
+	t.Run("release creates", func(t *testing.T) { test(t, latest, current, stores.Postgres.Start(t).Database) })
+	t.Run("current creates", func(t *testing.T) { test(t, current, latest, stores.Postgres.Start(t).Database) })
 }
 
 func TestSchemaOfFirstSidecarServesBothVersions(t *testing.T) {
@@ -38,33 +37,49 @@ func TestSchemaOfFirstSidecarServesBothVersions(t *testing.T) {
 	})
 }
 
-// An administrator creates the schema, for sidecars and an application that may not.
 func TestSchemaOfScriptServesBothVersions(t *testing.T) {
 	forEachCreator(t, func(t *testing.T, creator, other *version, db *stores.Database) {
-		sidecarRole := newRole(t, db, "sidecar")
-		appRole := newRole(t, db, "app")
-		runScript := func(v *version) {
-			script := v.mustRun(t, nil, "schema", "--schema", "locks", "--role", sidecarRole.Username(), "--app-role", appRole.Username())
-			db.Exec(t, script)
-		}
-
-		runScript(creator)
-		settings := []string{"POSTGRES_URL=" + db.URL(sidecarRole), "POSTGRES_SCHEMA=locks", "KEY_PREFIX=shop:"}
-		first := other.serve(t, settings...)
-		second := creator.serve(t, settings...)
+		schema := newManagedSchema(t, db)
+		schema.runScript(creator)
+		first := other.serve(t, schema.settings()...)
+		second := creator.serve(t, schema.settings()...)
 		grant := first.must(t, http.StatusCreated, "POST", "/locks/earlier")
 
-		g := guard{t, connect(t, db.URL(appRole)), "SELECT locks.check(key => $1, token => $2, prefix => 'shop:')"}
+		g := schema.guard()
 		g.testGrants(first, second)
 		g.testGrants(second, first)
 
 		// The other version's script harms neither running sidecars nor their locks.
-		runScript(other)
+		schema.runScript(other)
 		g.wantValid(grant)
 		first.must(t, http.StatusOK, "PATCH", "/locks/earlier")
 		g.testGrants(first, second)
 		g.testGrants(second, first)
 	})
+}
+
+// managedSchema is created by an administrator, for sidecars and an application that may not.
+type managedSchema struct {
+	t                    *testing.T
+	db                   *stores.Database
+	sidecarRole, appRole *url.Userinfo
+}
+
+func newManagedSchema(t *testing.T, db *stores.Database) managedSchema {
+	return managedSchema{t: t, db: db, sidecarRole: newRole(t, db, "sidecar"), appRole: newRole(t, db, "app")}
+}
+
+func (s managedSchema) runScript(v *version) {
+	script := v.mustRun(s.t, nil, "schema", "--schema", "locks", "--role", s.sidecarRole.Username(), "--app-role", s.appRole.Username())
+	s.db.Exec(s.t, script)
+}
+
+func (s managedSchema) settings() []string {
+	return []string{"POSTGRES_URL=" + s.db.URL(s.sidecarRole), "POSTGRES_SCHEMA=locks", "KEY_PREFIX=shop:"}
+}
+
+func (s managedSchema) guard() guard {
+	return guard{s.t, connect(s.t, s.db.URL(s.appRole)), "SELECT locks.check(key => $1, token => $2, prefix => 'shop:')"}
 }
 
 // newRole creates a role that may only connect.

@@ -3,7 +3,6 @@ package compatibility
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,10 +11,9 @@ import (
 )
 
 // Waiters of both versions form one FIFO queue, and every handover raises the
-// fencing token. Each waiter has its own sidecar, because 0.1.0 creates one
-// queue entry per sidecar.
+// fencing token. Each waiter has its own sidecar.
 func TestVersionsShareQueue(t *testing.T) {
-	forEachStore(t, releases, oneOfEachFormat, func(t *testing.T, old *version, store *stores.Store) {
+	forEachStore(t, oneOfEachFormat, func(t *testing.T, store *stores.Store) {
 		const lock = "/locks/queued"
 		observer := current.serve(t, store.Settings()...)
 		holder := current.serve(t, store.Settings()...)
@@ -26,15 +24,12 @@ func TestVersionsShareQueue(t *testing.T) {
 			position int
 			waiter   *sidecar
 		}
-		queue := []*version{old, current, current, old, old, current}
+		queue := []*version{latest, current, current, latest, latest, current}
 		grants := make(chan grant, len(queue))
 		for i, v := range queue {
 			waiter := v.serve(t, store.Settings()...)
 			go func() { grants <- grant{waiter.Call("POST", lock+"?wait=2m"), i, waiter} }()
 			verify.Eventually(t, fmt.Sprintf("waiter %d is queued", i), func() bool {
-				if !old.has(commonQueue) {
-					return strings.Contains(waiter.Call("GET", "/locks").Body, `"waiting"`)
-				}
 				return observer.Call("GET", lock).QueueLength == i+1
 			})
 		}
@@ -49,7 +44,7 @@ func TestVersionsShareQueue(t *testing.T) {
 			if got.Status != http.StatusCreated {
 				t.Fatalf("waiter %d got status %d, want 201: %s", got.position, got.Status, got.Body)
 			}
-			if got.position != want && old.has(commonQueue) {
+			if got.position != want {
 				t.Errorf("the lock went to waiter %d, want waiter %d", got.position, want)
 			}
 			if got.FencingToken <= lastToken {
@@ -62,15 +57,15 @@ func TestVersionsShareQueue(t *testing.T) {
 	})
 }
 
-// offerTimeout is how long a release gives a waiter to accept a lock.
+// offerTimeout is how long a sidecar gives a waiter to accept a lock.
 const offerTimeout = 2 * time.Second
 
 // However a version keeps its waiters alive, the other one must not take them for dead.
 func TestLongWaitersKeepTheirPlace(t *testing.T) {
-	forEachStore(t, releasesWith(commonQueue), oneOfEachFormat, func(t *testing.T, old *version, store *stores.Store) {
+	forEachStore(t, oneOfEachFormat, func(t *testing.T, store *stores.Store) {
 		const query = "ttl=15s" // the holder renews during the wait
-		holders := []*sidecar{old.serve(t, store.Settings()...), current.serve(t, store.Settings()...)}
-		waiters := []*sidecar{old.serve(t, store.Settings()...), current.serve(t, store.Settings()...)}
+		holders := []*sidecar{latest.serve(t, store.Settings()...), current.serve(t, store.Settings()...)}
+		waiters := []*sidecar{latest.serve(t, store.Settings()...), current.serve(t, store.Settings()...)}
 
 		// All combinations of the holder's and the first waiter's version share one wait.
 		var locks []*mixedLock
@@ -96,7 +91,7 @@ func TestLongWaitersKeepTheirPlace(t *testing.T) {
 }
 
 func TestVersionsSkipEachOthersDeadWaiters(t *testing.T) {
-	inBothOrders(t, releasesWith(commonQueue), oneOfEachFormat, func(t *testing.T, a, b *version, store *stores.Store) {
+	inBothOrders(t, oneOfEachFormat, func(t *testing.T, a, b *version, store *stores.Store) {
 		const query = "ttl=6s" // on etcd, a new waiter can block the queue for its TTL
 		holder := a.serve(t, store.Settings()...)
 		killed := b.serve(t, store.Settings()...)
@@ -133,7 +128,7 @@ func TestVersionsSkipEachOthersDeadWaiters(t *testing.T) {
 
 // Without the other version's notifications, waiters would still be served, but only when they poll.
 func TestVersionsWakeEachOthersWaiters(t *testing.T) {
-	inBothRoles(t, releasesWith(commonQueue), oneOfEachFormat, func(t *testing.T, holder, other *sidecar, key string) {
+	inBothRoles(t, oneOfEachFormat, func(t *testing.T, holder, other *sidecar, key string) {
 		polls := func() float64 { return other.Metric("locksidecar_polls_total") }
 		l := newMixedLock(t, holder, key)
 
@@ -160,7 +155,7 @@ func TestVersionsWakeEachOthersWaiters(t *testing.T) {
 // the field unlisted. The other version must report that count, keep it in its own writes, and
 // let those waiters keep their places.
 func TestVersionsKeepEachOthersUnlistedWaiters(t *testing.T) {
-	inBothRoles(t, releasesWith(unlistedWaiters), oneOfEachFormat, func(t *testing.T, holder, other *sidecar, key string) {
+	inBothRoles(t, oneOfEachFormat, func(t *testing.T, holder, other *sidecar, key string) {
 		const query = "ttl=1m"
 		l := newMixedLock(t, holder, key)
 		held := l.hold(holder, "holder", query)

@@ -132,7 +132,7 @@ FIRST
 // A leader and a schedule end when the option signal is aborted.
 const shutdown = new AbortController();
 process.once('SIGTERM', () => shutdown.abort());
-const schedule = locks.schedule?.bind(locks);
+const schedule = locks.schedule.bind(locks);
 locks.schedule = (key, cron, ...rest) => schedule(key, cron, { ...rest.at(-2), signal: shutdown.signal }, rest.at(-1));
 ROWS
 work = ({ signal }) => new Promise((resolve) => {

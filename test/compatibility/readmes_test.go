@@ -29,46 +29,43 @@ var clientLanguages = []struct {
 	{"java", "clients/java/README.md", prepareJava, 128 + int(syscall.SIGTERM)},
 }
 
-// TestReleasedReadmes runs the code of each release's READMEs with the current clients.
+// TestReleasedReadmes runs the code of the release's READMEs with the current clients.
 func TestReleasedReadmes(t *testing.T) {
-	forEachRelease(t, releasesWith(clientLibraries), func(t *testing.T, old *version) {
-		for _, language := range clientLanguages {
-			t.Run(language.name, func(t *testing.T) {
-				t.Parallel()
-				introduction, sections, _ := strings.Cut(old.readFile(t, language.readme), "\n## ")
-				for _, block := range codeBlocks(sections) {
-					if strings.Contains(block, "locks.Schedule(") {
-						runGoSchedules(t, block)
-					} else if strings.Contains(block, ".lead_async(") {
-						runAsyncioLeader(t, block)
-					} else if !strings.Contains(current.readFile(t, language.readme), block) {
-						t.Errorf("test/clients no longer runs this block, because the README has changed; run it here:\n%s", block)
-					}
+	buildBoth(t)
+	for _, language := range clientLanguages {
+		t.Run(language.name, func(t *testing.T) {
+			t.Parallel()
+			introduction, sections, _ := strings.Cut(latest.readFile(t, language.readme), "\n## ")
+			for _, block := range codeBlocks(sections) {
+				if strings.Contains(block, "locks.Schedule(") {
+					runGoSchedules(t, block)
+				} else if strings.Contains(block, ".lead_async(") {
+					runAsyncioLeader(t, block)
+				} else if !strings.Contains(current.readFile(t, language.readme), block) {
+					t.Errorf("test/clients no longer runs this block, because the README has changed; run it here:\n%s", block)
 				}
+			}
 
-				command := language.prepare(t, current.sourceDir(), parseReadme(t, introduction))
-				s := current.serve(t, "REDIS_MODE=memory")
-				program := sidecartest.Launch(t, sidecartest.Command(t, command[0], s.client(), command[1:]...))
-				program.Await("leading")
-				if got, want := leaders(t, s), 1; got != want {
-					t.Errorf("leaders = %d, want %d", got, want)
-				}
-				if old.has(schedules) {
-					verify.Eventually(t, "the sidecar knows of the schedule", func() bool {
-						return strings.Contains(s.CallAdmin("/metrics").Body, "locksidecar_schedule_pending_tick_timestamp_seconds{")
-					})
-				}
-
-				program.Signal(syscall.SIGTERM)
-				program.WantExit(language.exitCode, "saved", "stopped")
-				verify.Eventually(t, "the leader's lock is free", func() bool { return leaders(t, s) == 0 })
+			command := language.prepare(t, current.sourceDir(), parseReadme(t, introduction))
+			s := current.serve(t, "REDIS_MODE=memory")
+			program := sidecartest.Launch(t, sidecartest.Command(t, command[0], s.client(), command[1:]...))
+			program.Await("leading")
+			if got, want := leaders(t, s), 1; got != want {
+				t.Errorf("leaders = %d, want %d", got, want)
+			}
+			verify.Eventually(t, "the sidecar knows of the schedule", func() bool {
+				return strings.Contains(s.CallAdmin("/metrics").Body, "locksidecar_schedule_pending_tick_timestamp_seconds{")
 			})
-		}
-	})
+
+			program.Signal(syscall.SIGTERM)
+			program.WantExit(language.exitCode, "saved", "stopped")
+			verify.Eventually(t, "the leader's lock is free", func() bool { return leaders(t, s) == 0 })
+		})
+	}
 }
 
 // leaderKeys are the keys that the READMEs use for a leader.
-var leaderKeys = []string{"leader", "scheduler", "dispatcher"}
+var leaderKeys = []string{"leader", "dispatcher"}
 
 // leaders counts the leaderKeys that are held.
 func leaders(t *testing.T, s *sidecar) (count int) {

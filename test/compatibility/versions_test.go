@@ -11,7 +11,6 @@ import (
 // version is a source tree of locksidecar and the binary built from it.
 type version struct {
 	name    string
-	number  int                 // counts the releases
 	release sidecartest.Release // empty for the working tree
 	binary  string              // empty until it is built
 }

@@ -14,3 +14,12 @@ func TestReleasesHaveFullHashes(t *testing.T) {
 		}
 	}
 }
+
+// Each entry adds a build and a run on every store to the compatibility suite.
+func TestEachEarlierReleaseHasANewFormat(t *testing.T) {
+	for _, release := range Releases {
+		if release.Formats == "" && release != LatestRelease() {
+			t.Errorf("%s has no new stored format and is not the latest release; remove it", release.Version)
+		}
+	}
+}
