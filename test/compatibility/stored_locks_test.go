@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
@@ -179,10 +178,13 @@ func TestStoredQueueDoesNotBlock(t *testing.T) {
 		for i := range waiters {
 			go func() { grants <- waiting.Call("POST", fmt.Sprintf("%s?wait=5m&ttl=6s&owner=w%d", lock, i)) }()
 		}
-		verify.Eventually(t, "the requests are queued", func() bool {
-			return strings.Count(waiting.Call("GET", "/locks").Body, `"state":"waiting"`) == waiters &&
-				holder.Call("POST", lock+"?owner=other").QueueLength > 0
+		verify.Eventually(t, "the requests wait", func() bool {
+			listed := waiting.Call("GET", "/locks").Locks
+			return len(listed) == waiters && !slices.ContainsFunc(listed, func(l sidecartest.ListedLock) bool { return l.State != "waiting" })
 		})
+		observer := old.serve(t, store.Settings()...) // has no clients, so it reads the store
+		verify.Eventually(t, "the store has a queue", func() bool { return observer.Call("POST", lock).QueueLength > 0 })
+		observer.Kill()
 
 		holder.release(lock)
 		waiting.release(fmt.Sprintf("%s?fencing_token=%d", lock, (<-grants).FencingToken))
