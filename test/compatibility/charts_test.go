@@ -116,7 +116,6 @@ func TestChartAnnotations(t *testing.T) {
 var chartValues = map[string]string{
 	"redis.mode is single":    "redis.mode=single,redis.addresses={redis:6379}",
 	"redis.mode is etcd":      "redis.mode=etcd,redis.addresses={etcd:2379}",
-	"redis.mode is zookeeper": "redis.mode=zookeeper,redis.addresses={zookeeper:2181}",
 	"store.type is etcd":      "store.type=etcd,store.etcd.addresses={etcd:2379}",
 	"store.type is zookeeper": "store.type=zookeeper,store.zookeeper.addresses={zookeeper:2181}",
 
