@@ -115,7 +115,6 @@ func TestChartAnnotations(t *testing.T) {
 // chartValues are the arguments of --set-string for values that only the templates can judge.
 var chartValues = map[string]string{
 	"redis.mode is single":    "redis.mode=single,redis.addresses={redis:6379}",
-	"redis.mode is etcd":      "redis.mode=etcd,redis.addresses={etcd:2379}",
 	"store.type is etcd":      "store.type=etcd,store.etcd.addresses={etcd:2379}",
 	"store.type is zookeeper": "store.type=zookeeper,store.zookeeper.addresses={zookeeper:2181}",
 

@@ -20,7 +20,7 @@ var differences = []difference{
 	{"Go client", "TestGoClientAPI", `UnreachableError\b.*`},
 	{"API token files", "TestClientsReadTokenFiles", `(with a byte order mark|in UTF-16)`},
 	{"References in extraEnv", "TestChartAcceptsValues", `extraEnv refers to the variable that it replaces`},
-	{"etcd and ZooKeeper in the chart", "TestChartAcceptsValues", `redis.mode is etcd`},
+	{"etcd and ZooKeeper in the chart", "TestChartSchema", `values\.(redis|stores\.\*)\.mode can be etcd`},
 	{"PEM files", "TestCAFiles", `(indented|on one line|only a disabled certificate)`},
 	{"Metrics and problem codes", "TestMetrics", `locksidecar_store_request_duration_seconds_\w+\{op="(leave|annotate)".*`},
 	{"Metrics and problem codes", "TestProblemCodes", `queued`},
