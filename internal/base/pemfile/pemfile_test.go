@@ -41,6 +41,9 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 		"plain":                     func(a, b string) string { return a + b },
 		"in reverse order":          func(a, b string) string { return b + a },
 		"CRLF":                      func(a, b string) string { return crlf(a + b) },
+		"CRLF without the last LF":  func(a, b string) string { return strings.TrimSuffix(crlf(a+b), "\n") }, // from $(cat FILE)
+		"CRLF converted twice":      func(a, b string) string { return crlf(crlf(a + b)) },
+		"CR":                        func(a, b string) string { return strings.ReplaceAll(a+b, "\n", "\r") },
 		"byte order mark":           func(a, b string) string { return "\ufeff" + a + b },
 		"byte order mark per block": func(a, b string) string { return crlf("\ufeff" + a + "\ufeff" + b) },
 		"UTF-16":                    func(a, b string) string { return utf16(crlf(a + b)) },
