@@ -37,7 +37,10 @@ func readToken(path string) (string, error) {
 	}
 
 	token := strings.TrimRight(string(content), "\r\n")
-	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	if token == "" {
+		return "", fmt.Errorf("%s is empty", path)
+	}
+	if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", fmt.Errorf("%s must contain one line of printable ASCII, without spaces or a byte order mark", path)
 	}
 	return token, nil
