@@ -112,7 +112,7 @@ func TestChartAnnotations(t *testing.T) {
 	checkPreserved(t, documented, defined)
 }
 
-// chartValues are the arguments of --set-string for values that only the templates can judge.
+// chartValues are the arguments of --set for values that only the templates can judge.
 var chartValues = map[string]string{
 	"redis.mode is single":    "redis.mode=single,redis.addresses={redis:6379}",
 	"store.type is etcd":      "store.type=etcd,store.etcd.addresses={etcd:2379}",
@@ -120,6 +120,14 @@ var chartValues = map[string]string{
 
 	"extraEnv refers to the pod's namespace":           "redis.addresses={redis:6379},extraEnv.LOCKSIDECAR_KEY_PREFIX=$(POD_NAMESPACE):",
 	"extraEnv refers to the variable that it replaces": "redis.addresses={redis:6379},extraEnv.LOCKSIDECAR_KEY_PREFIX=$(LOCKSIDECAR_KEY_PREFIX)shop:",
+	"extraEnv sets POD_NAME":                           "redis.addresses={redis:6379},extraEnv.POD_NAME=a",
+	"extraEnv sets POD_NAMESPACE":                      "redis.addresses={redis:6379},extraEnv.POD_NAMESPACE=a",
+
+	"redis has the addresses of etcd":      "store.type=etcd,redis.addresses={etcd:2379}",
+	"redis has the addresses of ZooKeeper": "store.type=zookeeper,redis.addresses={zookeeper:2181}",
+
+	"store is null":           "redis.addresses={redis:6379},store=null",
+	"securityContext is null": "redis.addresses={redis:6379},securityContext=null",
 }
 
 // The tests in e2e/chart check what the values render.
@@ -131,7 +139,7 @@ func TestChartAcceptsValues(t *testing.T) {
 	compareFacts(t, func(v *version) (accepted []string) {
 		chart := filepath.Join(v.sourceDir(), "charts/locksidecar")
 		for name, values := range chartValues {
-			output, err := exec.CommandContext(t.Context(), helm, "template", chart, "--kube-version=1.37.0", "--set-string", values).CombinedOutput()
+			output, err := exec.CommandContext(t.Context(), helm, "template", chart, "--kube-version=1.37.0", "--set", values).CombinedOutput()
 			if err == nil {
 				accepted = append(accepted, name)
 			} else if v == latest {

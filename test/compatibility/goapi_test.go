@@ -15,22 +15,32 @@ import (
 func TestGoClientAPI(t *testing.T) {
 	buildBoth(t)
 	compareFacts(t, func(v *version) []string {
-		paths, _ := filepath.Glob(filepath.Join(v.sourceDir(), "client/*.go")) // the pattern is valid
+		facts := packageFacts(t, filepath.Join(v.sourceDir(), "client"))
 
-		var facts []string
-		for _, path := range paths {
-			if strings.HasSuffix(path, "_test.go") {
-				continue
+		// The client exports this type through an alias.
+		for _, fact := range packageFacts(t, filepath.Join(v.sourceDir(), "client/internal/transport")) {
+			if strings.HasPrefix(fact, "UnreachableError.") {
+				facts = append(facts, fact)
 			}
-			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-			if err != nil {
-				t.Fatal(err)
-			}
-			ast.FileExports(file)
-			facts = append(facts, declarationFacts(file)...)
 		}
 		return facts
 	})
+}
+
+func packageFacts(t *testing.T, dir string) (facts []string) {
+	paths, _ := filepath.Glob(filepath.Join(dir, "*.go")) // the pattern is valid
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.FileExports(file)
+		facts = append(facts, declarationFacts(file)...)
+	}
+	return facts
 }
 
 func declarationFacts(file *ast.File) (facts []string) {

@@ -58,6 +58,7 @@ func TestStoredGrantsEnd(t *testing.T) {
 		})
 		expiring := writer.acquire(t, "/locks/expiring?ttl=5s")
 		writer.Kill()
+		wantOptionalField(t, old, store, "renewals")
 
 		reader := current.serve(t, store.Settings()...)
 		wantGrantAfter(t, reader.must(t, http.StatusCreated, "POST", "/locks/expiring?wait=1m"), expiring)
@@ -192,12 +193,30 @@ func TestStoredQueueDoesNotBlock(t *testing.T) {
 		verify.Equal(t, "status of the second waiter", last.Status, http.StatusCreated)
 		waiting.Kill()
 		holder.Kill()
+		wantOptionalField(t, old, store, "busy")
 
 		reader := current.serve(t, store.Settings()...)
 		wantGrantAfter(t, reader.must(t, http.StatusCreated, "POST", lock+"?wait=2m"), last)
 		reader.must(t, http.StatusNoContent, "DELETE", lock)
 		reader.must(t, http.StatusCreated, "POST", lock+"?wait=1m")
 	})
+}
+
+// wantOptionalField checks that the release has stored a field of the record that 0.6.0 added.
+// It looks only at Leases, where the record is easiest to read.
+func wantOptionalField(t *testing.T, old *version, store *stores.Store, field string) {
+	t.Helper()
+	if store.APIServer == nil || !slices.Contains(releasesFrom("0.6.0"), old) {
+		return
+	}
+
+	var list struct {
+		Items []struct {
+			Metadata struct{ Annotations map[string]string }
+		}
+	}
+	store.APIServer.Must(t, "GET", store.Namespace.Leases(), nil, &list)
+	verify.Contains(t, "annotations of the Leases", fmt.Sprint(list.Items), `"`+field+`":`)
 }
 
 // A sidecar that took the marker for invalid would replace it, and start the period again.

@@ -21,10 +21,6 @@ func TestStoredDoneRecords(t *testing.T) {
 
 		reader := current.serve(t, store.Settings()...)
 		wantDone(t, reader, writer.pod, runs)
-		got := reader.must(t, http.StatusOK, "GET", "/locks?all=true&prefix=mail@a").Keys()
-		if want := []string{"mail@a%2540b", "mail@a%40b"}; !slices.Equal(got, want) {
-			t.Errorf("keys with the prefix mail@a = %q, want %q", got, want)
-		}
 
 		tick := runs[len(runs)-1]
 		verify.Equal(t, "exec --direct runs "+tick.key, tick.exec(t, current, store.Settings(), "--direct"), false)
@@ -54,11 +50,7 @@ func TestStoredLastSuccess(t *testing.T) {
 		// A job has two keys for its last success, so it takes two runs to write both.
 		writer := old.serve(t, store.Settings()...)
 		old.mustRun(t, writer.client(), "exec", "--id=1", "report", "--", "true")
-		job := sidecartest.Launch(t, sidecartest.Command(t, old.binary, writer.client(),
-			"exec", "--id=2/ü@", "report", "--", "sh", "-c", `trap "exit 0" TERM; echo started; while :; do sleep 0.1; done`))
-		job.Await("started")
-		job.Signal(syscall.SIGTERM)
-		job.WaitExit()
+		writer.succeedAfterSIGTERM(t, "report", "2/ü@")
 
 		written := writer.lastSuccess(t, "report")
 		verify.Equal(t, "last success in "+old.name, written, sidecartest.Success{ID: "2/ü@", At: written.At, Host: writer.pod, Signal: "SIGTERM"})

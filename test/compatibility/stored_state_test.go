@@ -40,7 +40,7 @@ func TestStoredStateDirectory(t *testing.T) {
 			return got.ValidUntilMS > plain.ValidUntilMS+ttl.Milliseconds()
 		})
 
-		other := current.serve(t, store.Settings()...)
+		other := latest.serve(t, store.Settings()...)
 		for _, grant := range append(grants, plain) {
 			wantRecovered(t, after, other, grant)
 		}
@@ -65,7 +65,7 @@ func TestStoredStateOfSharedLockAndSemaphore(t *testing.T) {
 		before.Kill()
 
 		after := current.serve(t, before.settings...)
-		other := current.serve(t, store.Settings()...)
+		other := latest.serve(t, store.Settings()...)
 		for _, grant := range grants {
 			wantRecovered(t, after, other, grant)
 		}
@@ -82,7 +82,7 @@ func TestStoredStateOfRunAndEscapedKey(t *testing.T) {
 		before.Kill()
 
 		after := current.serve(t, before.settings...)
-		other := current.serve(t, store.Settings()...)
+		other := latest.serve(t, store.Settings()...)
 		wantRecovered(t, after, other, escaped)
 		after.must(t, http.StatusNoContent, "DELETE", fmt.Sprintf("%s&done=true&fencing_token=%d", run, running.FencingToken))
 		verify.Equal(t, "code", other.must(t, http.StatusConflict, "POST", run).Code, "done")

@@ -13,10 +13,14 @@ import (
 
 var onlyLatest = flag.Bool("latest", false, "read only the data of the latest release")
 
+func releasesFrom(first string) []*version {
+	return releases[slices.Index(sidecartest.Releases, sidecartest.ReleaseOf(first)):]
+}
+
 // forEachWriter runs test in a parallel subtest for each release from the version first on, on
 // each store that the release supports. The test must stop the release before it reads the data.
 func forEachWriter(t *testing.T, first string, skips stores.Skips, test func(t *testing.T, old *version, store *stores.Store)) {
-	for _, old := range releases[slices.Index(sidecartest.Releases, sidecartest.ReleaseOf(first)):] {
+	for _, old := range releasesFrom(first) {
 		// A release that -run excludes is not built.
 		t.Run(old.name, func(t *testing.T) {
 			if *onlyLatest && old != latest {
