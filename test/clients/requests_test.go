@@ -114,7 +114,11 @@ func apiToken(t *trial) {
 	} {
 		write(clientFile, content)
 		got := d.start("lock", "key=k", "wait_ms=forever").want("error", "code=")
-		verify.Contains(t, "the error for a file with "+name, got.fields["message"], "ASCII")
+		cause := "ASCII"
+		if name == "no token" && t.language == "go" {
+			cause = "is empty"
+		}
+		verify.Contains(t, "the error for a file with "+name, got.fields["message"], cause)
 	}
 	if output := d.Stdout.String() + d.Stderr.String(); strings.Contains(output, "api-token-0123456789") {
 		t.Error("the driver's output contains an API token")
