@@ -27,6 +27,7 @@ func forEachWriter(t *testing.T, first string, skips stores.Skips, test func(t *
 				t.Skip("-latest excludes it")
 			}
 			current.build(t)
+			latest.build(t)
 			old.build(t)
 			t.Parallel()
 
