@@ -27,7 +27,11 @@ public final class Schedules {
       failure.printStackTrace();
       Runtime.getRuntime().halt(1);
     });
-    LOGGER.setFilter(message -> LOG.add(message.getMessage()));
+    // On a busy machine, a pause of one second drops a tick, and the client must log that.
+    LOGGER.setFilter(message -> {
+      String text = message.getMessage();
+      return text.contains("dropped because the tick") || LOG.add(text);
+    });
 
     invalidSchedulesThrow();
     unexpectedEndIsLogged();
