@@ -37,7 +37,7 @@ patch: |
               envFrom:
               - configMapRef:
                   name: locksidecar
-              image: ghcr.io/locksidecar/locksidecar:0.9.13
+              image: ghcr.io/locksidecar/locksidecar:0.10.0
               imagePullPolicy: IfNotPresent
               name: locksidecar
               ports:
@@ -123,7 +123,7 @@ patch: |
           envFrom:
           - configMapRef:
               name: locksidecar
-          image: ghcr.io/locksidecar/locksidecar:0.9.13
+          image: ghcr.io/locksidecar/locksidecar:0.10.0
           imagePullPolicy: IfNotPresent
           name: locksidecar
           ports:
