@@ -36,7 +36,7 @@ func (b breaker) settleRuns(cmd *cobra.Command, dead []store.Grant) {
 	runs, err := b.findHeldRuns()
 	if err != nil {
 		cmd.PrintErrf("warning: if this key is a job, one of its runs may still be held, because the scan of the store did not finish; "+
-			"to list the runs, run: %s\n", listRunsCommand)
+			"to list the runs, run: %s\n", withEnvFile(cmd, listRunsCommand))
 		// The scan may have missed a second match, which would make the first one doubtful.
 		dead = nil
 	}
@@ -53,7 +53,7 @@ func (b breaker) settleRuns(cmd *cobra.Command, dead []store.Grant) {
 			cli.Printable(id), describeGrants([]store.Grant{run.grant}), suggest(cmd, "break", string(b.key), "--id="+id, "--dead"))
 	}
 	if len(runs) > maxShownRuns {
-		cmd.PrintErrf("warning: %d more runs are held; to list them, run: %s\n", len(runs)-maxShownRuns, listRunsCommand)
+		cmd.PrintErrf("warning: %d more runs are held; to list them, run: %s\n", len(runs)-maxShownRuns, withEnvFile(cmd, listRunsCommand))
 	}
 }
 

@@ -27,6 +27,8 @@ container of the pod may use unbound locks. See docs/deploy/release-on-exit.md.
 
 This command exits with code 0 within about a second even if it fails, because
 Kubernetes kills a container whose hook has failed.`,
+		// This replaces the root's step, in which an invalid --env-file would fail the hook.
+		PersistentPreRun: func(*cobra.Command, []string) {},
 		Run: func(cmd *cobra.Command, args []string) {
 			reportHookError(cmd, runReleaseOnExit(cmd, args))
 		},
@@ -56,6 +58,9 @@ func runReleaseOnExit(cmd *cobra.Command, args []string) error {
 }
 
 func announceContainer(cmd *cobra.Command) error {
+	if err := readEnvFile(cmd); err != nil {
+		return err
+	}
 	sidecar, err := newClient(cmd)
 	if err != nil {
 		return err

@@ -3,10 +3,10 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/locksidecar/locksidecar/internal/config"
 	"github.com/locksidecar/locksidecar/internal/sidecar"
 )
 
@@ -29,7 +29,7 @@ or they stop replicating: see docs/deploy/stores/postgres.md#logical-replication
 		Example: `  locksidecar schema --role shop | psql -v ON_ERROR_STOP=1 shop`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			name := cmp.Or(schema, os.Getenv(schemaVariable), sidecar.DefaultPostgresSchema)
+			name := cmp.Or(schema, config.Getenv(schemaVariable), sidecar.DefaultPostgresSchema)
 			script, err := sidecar.PostgresSchemaSQL(name, role, applicationRoles)
 			if err != nil {
 				return exitErrorf(exitUsage, "%w", err)

@@ -95,7 +95,7 @@ func keyForExec(key string) string {
 
 // suggest returns a command line that reaches the same sidecar as cmd. key can be empty.
 func suggest(cmd *cobra.Command, name, key string, flags ...string) string {
-	flags = append(flags, changedFlags(cmd, "url", "token-file")...)
+	flags = append(flags, changedFlags(cmd, envFileFlag, "url", "token-file")...)
 	if direct := cmd.Flag("direct"); direct != nil && direct.Changed && slices.Contains([]string{"break", "exec", "ls", "status", "watch"}, name) {
 		flags = append(flags, "--direct")
 	}

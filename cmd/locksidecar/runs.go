@@ -74,7 +74,7 @@ func findRuns(ctx context.Context, sidecar *cli.Client, key store.Key) jobRuns {
 
 // table is empty if the key has no runs. The latest done record is for runs that leave no last
 // success, such as those of the client libraries.
-func (r jobRuns) table(withLatest bool) cli.Table {
+func (r jobRuns) table(cmd *cobra.Command, withLatest bool) cli.Table {
 	var t cli.Table
 	for _, run := range r.held[:min(len(r.held), maxShownRuns)] {
 		_, id, _ := run.Key.SplitRun()
@@ -95,7 +95,7 @@ func (r jobRuns) table(withLatest bool) cli.Table {
 		t.Add("run note", cli.Printable(r.latest.Holder.Note))
 	}
 	if r.incomplete {
-		t.Add("other runs", "unknown without a scan of the whole store; locksidecar ls --done lists them")
+		t.Add("other runs", "unknown without a scan of the whole store; "+withEnvFile(cmd, "locksidecar ls --done")+" lists them")
 	}
 	return t
 }

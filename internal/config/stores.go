@@ -1,7 +1,6 @@
 package config
 
 import (
-	"os"
 	"slices"
 	"strings"
 )
@@ -56,10 +55,10 @@ func findStore(matches func(storeType) bool) storeType {
 	return nil
 }
 
-// NamesSharedStore reports whether the environment selects a store that other processes
-// can reach, even if its settings are invalid.
+// NamesSharedStore reports whether the settings select a store that other processes
+// can reach, even if they are invalid.
 func NamesSharedStore() bool {
-	isSet := func(name string) bool { return os.Getenv(name) != "" }
+	isSet := func(name string) bool { return Getenv(name) != "" }
 	selected := findStore(func(st storeType) bool { return slices.ContainsFunc(st.selectors(), isSet) })
 	return selected != nil || isSet(Prefix+"STORE")
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
@@ -23,6 +25,13 @@ func unquote(text string) string {
 		return strings.TrimSpace(text[1:last])
 	}
 	return text
+}
+
+// inQuotationMarks also detects the typographic quotes that editors put in place of straight ones.
+func inQuotationMarks(text string) bool {
+	first, size := utf8.DecodeRuneInString(text)
+	last, _ := utf8.DecodeLastRuneInString(text[size:])
+	return unicode.Is(unicode.Quotation_Mark, first) && unicode.Is(unicode.Quotation_Mark, last)
 }
 
 var listSeparator = regexp.MustCompile(`\s*[,\r\n]\s*`)
