@@ -11,20 +11,24 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-const hostsPage = "docs/deploy/hosts.md"
+const (
+	hostsPage = "docs/deploy/hosts.md"
+	unitFile  = "examples/systemd/locksidecar.service"
+)
 
 // This runs the unit's command with the unit's environment, without systemd.
 func TestSystemdUnitKeepsLocksAcrossRestart(t *testing.T) {
 	t.Parallel()
-	const unit = "examples/systemd/locksidecar.service"
+	settings := findAll(t, hostsPage, `(?s)/etc/locksidecar.env[^\n]*END'?\n(.*?)\nEND\n`)[0][1]
+	file := writeScript(t, settingsFile, strings.ReplaceAll(settings, exampleRedis, startGuardedRedis(t)))
 
-	words := strings.Fields(findAll(t, hostsPage, `(?s)/etc/locksidecar.env[^\n]*END'?\n(.*?)\nEND\n`)[0][1])
-	for _, setting := range findAll(t, unit, `(?m)^Environment=(.*)`) {
+	var words []string
+	for _, setting := range findAll(t, unitFile, `(?m)^Environment=(.*)`) {
 		words = append(words, setting[1])
 	}
-	words = append(words, "LOCKSIDECAR_LOG_FORMAT=json", findAll(t, unit, `(?m)^ExecStart=(.*)`)[0][1])
+	words = append(words, "LOCKSIDECAR_LOG_FORMAT=json", findAll(t, unitFile, `(?m)^ExecStart=(.*)`)[0][1])
 
-	command := localize(t, strings.ReplaceAll(strings.Join(words, " "), exampleRedis, startGuardedRedis(t)))
+	command := localize(t, strings.ReplaceAll(strings.Join(words, " "), "/etc/locksidecar.env", file))
 	command = strings.NewReplacer("/run/locksidecar", t.TempDir(), ":5626", ":0").Replace(command)
 
 	first := serveCommand(t, command)

@@ -35,18 +35,15 @@ func TestJobBlocksFailWithoutTheirSettings(t *testing.T) {
 			h := newJobHosts(t, noPing)
 			h.install("report.sh", "#!/bin/sh")
 			h.install("nightly-report", h.block("reporting for"))
-			h.install("locksidecar", "#!/bin/sh\necho continued")
 			h.run("host-a", "rm "+settingsFile, 0)
 
 			interpreter := strings.Join(shell, " ")
 			for _, text := range []string{"reporting for", noPing, "--grace", "locksidecar break"} {
-				h.install("block", strings.Replace(h.block(text), "sh -aec", interpreter+" -aec", 1))
+				h.install("block", h.block(text))
 				output := h.run("host-a", "! LOCKSIDECAR_REDIS_ADDRS="+h.redis+" "+interpreter+" block", 0)
 				verify.Contains(t, "the output of the block with "+text, output, settingsFile)
-				if strings.Contains(output, "continued") {
-					t.Errorf("the block with %q continued without its settings", text)
-				}
 			}
+			verify.Equal(t, "keys of the job", h.run("host-a", "redis-cli -u redis://"+h.redis+" --scan --pattern '*report*'", 0), "")
 		})
 	}
 }
@@ -57,7 +54,7 @@ func TestPastedBlocksKeepThePrefixOfAnExistingJob(t *testing.T) {
 	t.Parallel()
 	h := newJobHosts(t, noPing)
 	settings := "LOCKSIDECAR_REDIS_ADDRS=" + h.redis
-	h.install("nightly-report", regexp.MustCompile(`(?s)\n.*?\nexec `).ReplaceAllString(h.block("reporting for"), "\nexport "+settings+"\nexec "))
+	h.install("nightly-report", regexp.MustCompile(`\n(exec .*)--env-file \S+`).ReplaceAllString(h.block("reporting for"), "\nexport "+settings+"\n$1"))
 	verify.Contains(t, "the first start", h.run("host-a", "nightly-report", 0), "reporting for")
 
 	pasted := "set +e\n" + h.block("--grace") + h.block("locksidecar break") + "nightly-report"
