@@ -62,6 +62,12 @@ func TestEveryCommandReportsAnInvalidEnvFile(t *testing.T) {
 	host.want(exitUsage, "ls --env-file=a --env-file=b", "only one file")
 }
 
+func TestBreakNamesAnEnvFileWithoutAStore(t *testing.T) {
+	t.Parallel()
+	empty := writeFile(t, "")
+	commander{t: t}.want(exitConfig, "break --direct report --env-file "+empty, empty+" names no store")
+}
+
 func TestClientsReadTheEnvFile(t *testing.T) {
 	t.Parallel()
 	token := "API_TOKEN_FILE=" + writeFile(t, "a-token-of-some-length\n")
