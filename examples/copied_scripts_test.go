@@ -46,7 +46,7 @@ func copiedWrappers(t *testing.T) map[string]wrapper {
 	}
 
 	statusExamples := strings.Split(strings.TrimSpace(helpExample(t, "status")), "\n")
-	check := "token=1\n" + statusExamples[len(statusExamples)-1] + "\n\"$@\"\n"
+	check := "lock_token=1\n" + statusExamples[len(statusExamples)-1] + "\n\"$@\"\n"
 	wrappers["help status"] = wrapper{map[string]string{"check": check}, "./check ./command.sh"}
 	return wrappers
 }

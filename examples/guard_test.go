@@ -29,7 +29,7 @@ func TestExamplesUseTheDefaultRestartGuard(t *testing.T) {
 func TestHelpExtendsLockUnderRestartGuard(t *testing.T) {
 	t.Parallel()
 	sidecar := sidecartest.Start(t, "REDIS_MODE=single", "REDIS_ADDRS="+startGuardedRedis(t), sidecartest.DefaultGuard)
-	const acquire = "token=$(locksidecar lock nightly-report --wait 1m -o token)\n"
+	const acquire = "lock_token=$(locksidecar lock nightly-report --wait 1m -o token)\n"
 	start(t, sidecar, "sh", "-ec", acquire+helpExample(t, "extend")).WantExit(0, "held")
 }
 
