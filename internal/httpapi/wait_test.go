@@ -29,3 +29,14 @@ func TestMaxWaitOfZeroDisablesWaitForever(t *testing.T) {
 		expect(t, h, "POST /locks/k?wait=forever", 400, "LOCKSIDECAR_MAX_WAIT disables waiting")
 	})
 }
+
+func TestWaitAboveMaxWaitNamesForeverOnlyIfThatWorks(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, h, _ *handler) {
+		expect(t, h, "POST /locks/k?wait=2h", 400, "wait=forever")
+		expect(t, h, "POST /locks/k?wait=2h", 400, "LOCKSIDECAR_MAX_WAIT")
+
+		h.MaxWait = 0
+		expect(t, h, "POST /locks/k?wait=2h", 400, "LOCKSIDECAR_MAX_WAIT disables waiting")
+		expect(t, h, "POST /locks/k?wait=0", 201, "")
+	})
+}
