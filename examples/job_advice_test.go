@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -169,6 +170,28 @@ func exportSinceLastSuccess(t *testing.T, r *reader) {
 				term.sidecar.Kill()
 				wantFailure("without the sidecar")
 			}
+		})
+	}
+}
+
+// Bash ignores SIGQUIT, and continues after SIGINT if its command has handled that signal.
+func TestStoppedOnceRecordsNoSuccess(t *testing.T) {
+	const name = "http-clients.md/Process a message once"
+	const work = `trap 'exit 0' TERM INT QUIT; echo working; while :; do sleep 0.05; done`
+	once := map[string]wrapper{name: manualWrappers(t)[name]}
+
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT} {
+		forEachWrapper(t, once, signal.String(), func(t *testing.T, w wrapper, shell []string) {
+			sidecar := sidecartest.Start(t)
+			script := w.start(t, sidecar, shell, work)
+			script.Await("working")
+			script.SignalGroup(signal)
+			if script.WaitExit() == 0 {
+				t.Error("exit code = 0, want a failure")
+			}
+
+			sidecar.Must(200, "DELETE", "/locks?all=true", "") // as release-on-exit or max_hold would
+			w.start(t, sidecar, shell, "echo second delivery").WantExit(0, "second delivery")
 		})
 	}
 }
