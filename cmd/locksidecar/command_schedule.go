@@ -28,8 +28,8 @@ failed dump fails the run and keeps the previous backup:
     locksidecar schedule backup 'CRON_TZ=UTC 0 3 * * *' -- \
       bash -o pipefail -ec 'pg_dump shop | gzip >shop.tmp || exit; mv shop.tmp shop-$(date +%F).gz'
 
-If CMD fails or its replica dies, the tick starts again after a delay, so CMD
-must be idempotent. --attempts limits those starts.
+If CMD fails or its replica dies, the tick starts again (see --attempts), so CMD
+must be idempotent.
 
 Each run holds the lock, and CMD is stopped if the lock is lost. Keep the program
 in the foreground: if CMD leaves a daemon and exits 0, the run has succeeded, and
