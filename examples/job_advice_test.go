@@ -133,12 +133,13 @@ func runCronJobWithCurl(t *testing.T, r *reader) {
 
 func exportSinceLastSuccess(t *testing.T, r *reader) {
 	printed := r.next("sh")
-	for name, flag := range map[string]string{"sidecar": "", "direct": "--direct"} {
+	direct := findAll(t, "docs/running-once.md", "`status` needs its own `(.*?)`")[0][1]
+	for name, flag := range map[string]string{"sidecar": "", "direct": strings.Replace(direct, "/etc/", "", 1)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			redis := redistest.Start(t)
 			term := newTerminal(t, startOnRedis(t, redis))
-			term.run("export " + strings.Join(sidecartest.Variables([]string{"REDIS_ADDRS=" + redis.Addr()}), " "))
+			term.saveProgram(settingsFile, strings.Join(sidecartest.Variables([]string{"REDIS_ADDRS=" + redis.Addr()}), "\n"))
 			term.saveProgram("job", strings.Replace(printed, "locksidecar status", "locksidecar status "+flag, 1))
 			term.saveProgram("export.sh", `echo "from $1 to $2"; exit $RESULT`)
 
