@@ -109,9 +109,11 @@ func runCronJobWithCurl(t *testing.T, r *reader) {
 	command = strings.ReplaceAll(command, `\%`, "%")
 
 	sidecar := sidecartest.Start(t)
+	wait := findAll(t, httpGuide, "with the date as the ID and `(.*?)`")[0][1]
+	once := strings.Replace(pointAt(sidecar, findBlock(t, httpGuide, "lock_id=")), "wait=1m", wait, 1)
 	startReplica := func(now, work string) *sidecartest.Process {
 		term := newTerminal(t, sidecar)
-		term.saveProgram("once", pointAt(sidecar, findBlock(t, httpGuide, "lock_id=")))
+		term.saveProgram("once", once)
 		term.saveProgram("report.sh", work)
 		term.saveProgram("date", fmt.Sprintf(`exec /bin/date -d %s "$@"`, now))
 		return term.start(`PATH="$PWD:$PATH"` + "\n" + command)
@@ -129,6 +131,13 @@ func runCronJobWithCurl(t *testing.T, r *reader) {
 	third := startReplica("2027-01-08T03:01:00Z", "echo working")
 	verify.Equal(t, "output after the success", third.WantExit(0).Stdout.String(), "")
 	startReplica("2027-01-09T03:00:00Z", "echo working").WantExit(0, "working")
+
+	// A killed replica keeps the lock until max_hold.
+	once = strings.Replace(once, "max_hold=10m", "max_hold=5s", 1)
+	killed := startReplica("2027-01-10T03:00:00Z", "echo working; sleep 60")
+	killed.Await("working")
+	killed.SignalGroup(syscall.SIGKILL)
+	startReplica("2027-01-10T03:00:01Z", "echo working").WantExit(0, "working")
 }
 
 func exportSinceLastSuccess(t *testing.T, r *reader) {

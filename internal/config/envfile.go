@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -19,6 +20,11 @@ import (
 // which a job's command inherits.
 var fileVariables map[string]string
 
+var (
+	lineEnds   = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+	assignment = regexp.MustCompile(Prefix + `\w+=`)
+)
+
 // ReadEnvFile reads a settings file, whose variables then override the environment for [Load]
 // and [Getenv]. Call it before those. The error contains no part of a value.
 func ReadEnvFile(path string) error {
@@ -27,15 +33,18 @@ func ReadEnvFile(path string) error {
 		return err
 	}
 
-	variables, err := envparse.Parse(strings.NewReader(text))
+	variables, err := envparse.Parse(strings.NewReader(lineEnds.Replace(text)))
 	if invalid, ok := errors.AsType[*envparse.ParseError](err); ok {
 		return fmt.Errorf("%s: %s", path, describeParseError(invalid))
 	}
 
-	// If a comment follows a value that ends in a non-ASCII character, envparse drops the
-	// character's last byte.
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		if strings.HasPrefix(name, Prefix) && !utf8.ValidString(variables[name]) {
+		switch value := variables[name]; {
+		case assignment.MatchString(value):
+			// The second setting would be lost, and a password could become part of the key prefix.
+			return fmt.Errorf("%s: the line of %s has a second setting; give each its own line", path, name)
+		case strings.HasPrefix(name, Prefix) && !utf8.ValidString(value):
+			// envparse also causes this: before a comment, it drops the last byte of a non-ASCII character.
 			return fmt.Errorf("%s: the line of %s is invalid: save the file as UTF-8, and put any comment on its own line", path, name)
 		}
 	}
@@ -46,7 +55,7 @@ func ReadEnvFile(path string) error {
 
 // describeParseError replaces envparse's messages, some of which quote a character of the line.
 func describeParseError(err *envparse.ParseError) string {
-	cause := "write NAME='VALUE' on one line, without tabs, and save the file as UTF-8 with LF or CRLF line ends"
+	cause := "write NAME='VALUE' on one line, without tabs and with one space after any export, and save the file as UTF-8"
 	switch err.Err {
 	case bufio.ErrTooLong:
 		return fmt.Sprintf("line %d is longer than 64 KiB", err.Line+1) // Line is the last complete line

@@ -28,6 +28,7 @@ func TestEnvFileAsPeopleSaveIt(t *testing.T) {
 		"clean":            clean,
 		"export":           strings.ReplaceAll(clean, "LOCKSIDECAR_", "export LOCKSIDECAR_"),
 		"comments":         "# Bob's settings\n\n" + strings.ReplaceAll(clean, "\n", " #prod\n"),
+		"CR":               "# settings\r" + strings.ReplaceAll(clean, "\n", "\r"),
 		"CRLF":             crlf,
 		"byte order mark":  byteOrderMark + clean,
 		"UTF-16":           utf16,
@@ -65,14 +66,18 @@ func TestEnvFileKeepsPasswords(t *testing.T) {
 func TestEnvFileErrorsNameTheLineAndNoValue(t *testing.T) {
 	const password = "LOCKSIDECAR_REDIS_PASSWORD="
 	for line, want := range map[string]string{
-		password + `ZZ'ZZ`:                       "line 2 is invalid: it has an unmatched '",
-		password + `'ZZ'\''ZZ'`:                  "double quotes",
-		password + `ZZ"ZZ`:                       `line 2 is invalid: it has an unmatched "`,
-		password + `"Z\Z"`:                       "line 2 is invalid",
-		password + "'ZZé' # comment":             "LOCKSIDECAR_REDIS_PASSWORD is invalid",
-		password + strings.Repeat("Z", 100_000):  "line 2 is longer",
-		"ZZZZ":                                   "line 2 is invalid",
-		"postgres://u:ZZ@db/shop?sslmode=verify": "line 2 is invalid",
+		password + `ZZ'ZZ`:                                    "line 2 is invalid: it has an unmatched '",
+		password + `'ZZ'\''ZZ'`:                               "double quotes",
+		password + `ZZ"ZZ`:                                    `line 2 is invalid: it has an unmatched "`,
+		password + `"Z\Z"`:                                    "line 2 is invalid",
+		password + "'ZZé' # comment":                          "LOCKSIDECAR_REDIS_PASSWORD is invalid",
+		password + strings.Repeat("Z", 100_000):               "line 2 is longer",
+		"export LOCKSIDECAR_KEY_PREFIX=a: " + password + "ZZ": "LOCKSIDECAR_KEY_PREFIX has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX='a:'" + password + "ZZ":       "LOCKSIDECAR_KEY_PREFIX has a second setting",
+		"LANG=C LOCKSIDECAR_KEY_PREFIX=a:":                    "has a second setting",
+		"export  " + password + "ZZ":                          "one space after",
+		"ZZZZ":                                                "line 2 is invalid",
+		"postgres://u:ZZ@db/shop?sslmode=verify":              "line 2 is invalid",
 	} {
 		err := readEnvFile(t, "LOCKSIDECAR_REDIS_ADDRS=redis:6379\n"+line+"\n")
 		if err == nil {
