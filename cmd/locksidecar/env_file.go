@@ -24,6 +24,7 @@ func addEnvFileFlag(root *cobra.Command) {
 		return path, nil
 	}
 	root.PersistentFlags().Var(value, envFileFlag, "Read LOCKSIDECAR_* settings from a file, which overrides the environment")
+	_ = root.RegisterFlagCompletionFunc(envFileFlag, completeFiles)
 }
 
 // readEnvFile reads the file of --env-file, if the flag is set.

@@ -77,5 +77,7 @@ func TestClientsReadTheEnvFile(t *testing.T) {
 	host := commander{t: t}
 	host.want(0, "lock report"+flag)
 	host.want(0, "__complete unlock"+flag+" rep", "report")
+	host.want(0, "__complete ls --env-file /etc/", "ShellCompDirectiveDefault")
+	host.want(0, "__complete ls --token-file /etc/", "ShellCompDirectiveDefault")
 	host.want(0, "schema"+flag, "shop_locks")
 }
