@@ -82,13 +82,19 @@ func TestUpgradeKeepsLeases(t *testing.T) {
 // releasedChart extracts a chart of the latest release, and returns its directory.
 func releasedChart(t *testing.T, name string) string {
 	t.Helper()
+	return filepath.Join(extractRelease(t, "charts"), "charts", name)
+}
+
+// extractRelease extracts a path of the latest release, and returns the root of that checkout.
+func extractRelease(t *testing.T, path string) string {
+	t.Helper()
 	commit := sidecartest.LatestRelease().Commit
 	dir := t.TempDir()
 	extract := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c",
-		`git -c safe.directory="$PWD" archive "$0" charts | tar -x -C "$1"`, commit, dir)
+		`git -c safe.directory="$PWD" archive "$0" "$1" | tar -x -C "$2"`, commit, path, dir)
 	extract.Dir = ".."
 	if out, err := extract.CombinedOutput(); err != nil {
-		t.Fatalf("cannot extract the chart of %s; use a full clone: %v\n%s", commit, err, out)
+		t.Fatalf("cannot extract %q from %s; use a full clone: %v\n%s", path, commit, err, out)
 	}
-	return filepath.Join(dir, "charts", name)
+	return dir
 }

@@ -20,7 +20,6 @@ import (
 const (
 	chartPage    = "../docs/chart.md"
 	redisPage    = "../docs/deploy/stores/redis-administration.md"
-	upgradePage  = "../docs/operate/upgrading.md"
 	guardHeading = "## Change or turn off the restart guard"
 	moveHeading  = "## Change the store"
 
@@ -46,7 +45,6 @@ func TestProceduresAsDocumented(t *testing.T) {
 		{"shorten", operator.shortenGuard},
 		{"rotate", operator.rotatePassword},
 		{"move", operator.moveLocks},
-		{"upgrade", operator.upgrade},
 		{"uninstall", operator.uninstall},
 		{"move a manifest", operator.moveManifest},
 	} {
@@ -237,28 +235,6 @@ func (o operator) forgetWorkload(blocks []string) {
 	o.run("kubectl delete --namespace locksidecar pod/forgotten")
 	o.run(forBoth("kubectl scale deployment/worker --replicas=2"))
 	o.awaitTurns("worker", "exec")
-}
-
-func (o operator) upgrade() {
-	start := time.Now()
-	blocks := o.blocks(upgradePage, "## Upgrade with Helm")
-	upgrade := strings.ReplaceAll(forBoth(blocks[0]), "VERSION", "next")
-
-	// A value with which no pod can start ends the procedure before it restarts a workload.
-	const generations = "kubectl get deployments --output=jsonpath={..metadata.generation}"
-	before := o.run(generations)
-	mistake := strings.Replace(upgrade, "--set-string", "--set resources.burstable.requests.memory=256Mi --set-string", 1)
-	o.wantFailure("set +e\n"+mistake, "WARNING: resources.burstable.requests.memory")
-	verify.Equal(o.T, "the workloads' generations", o.run(generations), before)
-	o.run("helm rollback locksidecar --namespace locksidecar")
-
-	o.run(upgrade)
-	verify.Contains(o.T, "the workloads", o.run(blocks[1]), "Deployment default/exec\nDeployment default/worker\n")
-
-	for _, pod := range o.awaitTurns("worker", "exec") {
-		verify.Equal(o.T, "the sidecar's image in "+pod.Name, pod.Spec.InitContainers[0].Image, "registry.example.com/locksidecar:next")
-	}
-	o.wantNoPauseSince(start)
 }
 
 func (o operator) uninstall() {

@@ -17,8 +17,7 @@ const productionPage = "../docs/deploy/production.md"
 func TestProductionAsDocumented(t *testing.T) {
 	skipIfShort(t)
 	term := newRedisReader(t, "production")
-	defer term.run("kubectl delete --ignore-not-found --cascade=foreground deployment/worker job/migrate secret/locksidecar-redis" + uninstallChart + `
-		kubectl delete --ignore-not-found crd podmonitors.monitoring.coreos.com prometheusrules.monitoring.coreos.com`)
+	defer term.run("kubectl delete --ignore-not-found --cascade=foreground deployment/worker job/migrate secret/locksidecar-redis" + uninstallChart + deleteMonitoringCRDs)
 	o := newOperator(term)
 
 	o.run(o.cli("MSET report 42 lock:report other") + "\n" + o.cli("RPUSH orders a b"))
@@ -28,7 +27,7 @@ func TestProductionAsDocumented(t *testing.T) {
 	o.checkRedis()
 	o.installForProduction()
 	o.lockInWorkloads()
-	o.turnOnAlerts()
+	o.turnOnAlerts(productionPage)
 	o.rehearseFailure()
 	verify.Equal(t, "the server's data and configuration", o.run(readServer), before)
 
@@ -53,7 +52,7 @@ func (o operator) checkRedis() {
 
 func (o operator) installForProduction() {
 	o.run(o.blocks(productionPage, "## 2. Push the image")[0])
-	o.addValues("## 3. Choose the values")
+	o.addValues(productionPage, "## 3. Choose the values")
 	out := o.run(o.blocks(productionPage, "## 4. Install")[0])
 	verify.Contains(o.T, "the notes", out, "the restart guard pauses new locks")
 	if strings.Contains(out, redisPassword) || strings.Contains(out, "WARNING") {
@@ -61,8 +60,8 @@ func (o operator) installForProduction() {
 	}
 }
 
-func (o operator) addValues(heading string) {
-	o.run("cat >>values.yaml <<'END'\n" + o.fillIn(blocksOf(o.T, productionPage, heading, "yaml")[0]) + "END")
+func (o operator) addValues(page, heading string) {
+	o.run("cat >>values.yaml <<'END'\n" + o.fillIn(blocksOf(o.T, page, heading, "yaml")[0]) + "END")
 }
 
 func (o operator) lockInWorkloads() {
@@ -87,12 +86,15 @@ spec:
 END
 kubectl wait --for=condition=Established crd/%[2]s.monitoring.coreos.com`
 
-func (o operator) turnOnAlerts() {
+const deleteMonitoringCRDs = `
+	kubectl delete --ignore-not-found crd podmonitors.monitoring.coreos.com prometheusrules.monitoring.coreos.com`
+
+func (o operator) turnOnAlerts(page string) {
 	const heading = "## 6. Turn on the alerts"
 	o.run(fmt.Sprintf(monitoringCRD, "PodMonitor", "podmonitors"))
 	o.run(fmt.Sprintf(monitoringCRD, "PrometheusRule", "prometheusrules"))
-	o.addValues(heading)
-	if out := o.run(o.blocks(productionPage, heading)[0]); strings.Contains(out, "WARNING") {
+	o.addValues(page, heading)
+	if out := o.run(o.blocks(page, heading)[0]); strings.Contains(out, "WARNING") {
 		o.Errorf("the upgrade printed a warning:\n%s", out)
 	}
 
