@@ -109,7 +109,7 @@ func runCronJobWithCurl(t *testing.T, r *reader) {
 	command = strings.ReplaceAll(command, `\%`, "%")
 
 	sidecar := sidecartest.Start(t)
-	wait := findAll(t, httpGuide, "with the date as the ID and `(.*?)`")[0][1]
+	wait := findAll(t, httpGuide, "replace `wait=1m` with `(.*?)`")[0][1]
 	once := strings.Replace(pointAt(sidecar, findBlock(t, httpGuide, "lock_id=")), "wait=1m", wait, 1)
 	startReplica := func(now, work string) *sidecartest.Process {
 		term := newTerminal(t, sidecar)
