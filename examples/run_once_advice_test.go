@@ -106,8 +106,8 @@ func TestExamplesOfCronFailInsteadOfSkippingInSilence(t *testing.T) {
 
 	examples := [][]string{manifestScripts(t)["kubernetes/cronjob.yaml"].wrapper}
 	for _, file := range []string{cronJobScript, "docs/commands.md", execPage, runningOncePage, jobsGuide} {
-		for _, match := range findAll(t, file, `(?s)(locksidecar exec (?:--direct )?--cron '.*? --) `) {
-			command := strings.NewReplacer("--direct ", "", "\\\n", "").Replace(match[1])
+		for _, match := range findAll(t, file, `(?s)locksidecar exec (?:--direct --env-file \S+ \\\s+|--direct )?(--cron '.*? --) `) {
+			command := "locksidecar exec " + strings.ReplaceAll(match[1], "\\\n", "")
 			examples = append(examples, []string{"sh", "-c", command + ` "$@"`, "job"})
 		}
 	}

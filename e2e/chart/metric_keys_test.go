@@ -32,10 +32,10 @@ func TestMetricKeysAnnotation(t *testing.T) {
 func TestMetricKeysThatStopTheSidecarAreDenied(t *testing.T) {
 	t.Parallel()
 	c := installed(t, minimal())
-	sidecarAccepts := func(keys string) bool {
+	acceptsKeys := func(keys string) bool {
 		settings := corev1.Container{Env: []corev1.EnvVar{{Name: "LOCKSIDECAR_REDIS_ADDRS", Value: "127.0.0.1:1"}, {Name: "LOCKSIDECAR_METRIC_KEYS", Value: keys}}}
-		code, _ := run(t, settings, "", "break", "--yes", "key")
-		return code == 69 // the settings are valid, but no server listens
+		accepts, _ := sidecarAccepts(t, settings, "")
+		return accepts
 	}
 	numbered := func(count int, separator string) (keys string) {
 		for i := range count {
@@ -46,11 +46,11 @@ func TestMetricKeysThatStopTheSidecarAreDenied(t *testing.T) {
 
 	for _, keys := range []string{"a", "a, b/c ,ü d", "a,", "a,\r\nb\r\n", "a\nb\n", "\ufeff'a', \"b\"", "...", strings.Repeat("ä", 256), numbered(50, ",")} {
 		c.mustAdmit(t, pod(t, "", "metric-keys", keys))
-		verify.Equal(t, fmt.Sprintf("the sidecar accepts %q", keys), sidecarAccepts(keys), true)
+		verify.Equal(t, fmt.Sprintf("the sidecar accepts %q", keys), acceptsKeys(keys), true)
 	}
 	for _, keys := range []string{" ", "a\n,", "a,,b", ",a", "a, ,b", ".", "a,..", "'.'", "a\tb", "a\u0085b", "a,\u00a0,b", strings.Repeat("ä", 257), numbered(51, ","), numbered(51, "\n")} {
 		c.mustBeDenied(t, pod(t, "", "metric-keys", keys), "locksidecar.io/metric-keys must be at most 50 lock keys")
-		verify.Equal(t, fmt.Sprintf("the sidecar accepts %q", keys), sidecarAccepts(keys), false)
+		verify.Equal(t, fmt.Sprintf("the sidecar accepts %q", keys), acceptsKeys(keys), false)
 	}
 
 	parts := []string{"a", "a", "a", ",", ",", ".", " ", "\n", "\r", "\t", "\f", "\v", `"`, "'", "\ufeff", "\u00a0", "\u0085"}
@@ -63,7 +63,7 @@ func TestMetricKeysThatStopTheSidecarAreDenied(t *testing.T) {
 		}
 		if c.create(t, pod(t, "", "metric-keys", keys)).denied == nil {
 			admitted++
-			verify.Equal(t, fmt.Sprintf("the sidecar accepts %q", keys), sidecarAccepts(keys), true)
+			verify.Equal(t, fmt.Sprintf("the sidecar accepts %q", keys), acceptsKeys(keys), true)
 		}
 	}
 	verify.AtLeast(t, "admitted values", admitted, 50)
