@@ -21,8 +21,9 @@ import (
 var fileVariables map[string]string
 
 var (
-	lineEnds   = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-	assignment = regexp.MustCompile(Prefix + `\w+=`)
+	lineEnds      = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+	ourAssignment = regexp.MustCompile(Prefix + `\w+=`)
+	anyAssignment = regexp.MustCompile(`\s[A-Z_][A-Z0-9_]*=`)
 )
 
 // ReadEnvFile reads a settings file, whose variables then override the environment for [Load]
@@ -40,7 +41,7 @@ func ReadEnvFile(path string) error {
 
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		switch value := variables[name]; {
-		case assignment.MatchString(value):
+		case hasSecondAssignment(name, value):
 			// The second setting would be lost, and a password could become part of the key prefix.
 			return fmt.Errorf("%s: the line of %s has a second setting; give each its own line", path, name)
 		case strings.HasPrefix(name, Prefix) && !utf8.ValidString(value):
@@ -51,6 +52,13 @@ func ReadEnvFile(path string) error {
 
 	fileVariables = variables
 	return err
+}
+
+// hasSecondAssignment reports whether a value includes what a shell would read as another
+// variable. A password, or a variable of another program, may contain such text.
+func hasSecondAssignment(name, value string) bool {
+	isPlainSetting := strings.HasPrefix(name, Prefix) && !strings.HasSuffix(name, "_PASSWORD")
+	return ourAssignment.MatchString(value) || isPlainSetting && anyAssignment.MatchString(value)
 }
 
 // describeParseError replaces envparse's messages, some of which quote a character of the line.

@@ -54,6 +54,7 @@ func TestEnvFileKeepsPasswords(t *testing.T) {
 		`'it'"'"'s'`:     `it's`,
 		`'a$b&c "d\e #'`: `a$b&c "d\e #`,
 		`"$(A) ${B} \\"`: `$(A) ${B} \`,
+		`'a BC=d'`:       `a BC=d`,
 		`'café'`:         `café`,
 	} {
 		verify.NoError(t, readEnvFile(t, "LOCKSIDECAR_REDIS_PASSWORD="+written))
@@ -74,6 +75,7 @@ func TestEnvFileErrorsNameTheLineAndNoValue(t *testing.T) {
 		password + strings.Repeat("Z", 100_000):               "line 2 is longer",
 		"export LOCKSIDECAR_KEY_PREFIX=a: " + password + "ZZ": "LOCKSIDECAR_KEY_PREFIX has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX='a:'" + password + "ZZ":       "LOCKSIDECAR_KEY_PREFIX has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX=a: PGPASSWORD=ZZ":             "has a second setting",
 		"LANG=C LOCKSIDECAR_KEY_PREFIX=a:":                    "has a second setting",
 		"export  " + password + "ZZ":                          "one space after",
 		"ZZZZ":                                                "line 2 is invalid",
