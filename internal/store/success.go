@@ -6,10 +6,6 @@ import (
 	"time"
 )
 
-// SuccessHolder replaces the sidecar's name in the token of a last success. All sidecars then write
-// the same tombstone, so one release also removes an outdated copy from a Redlock server.
-const SuccessHolder = "last-success"
-
 // Success is a successful run of a job. The JSON names are part of the stored format.
 type Success struct {
 	ID     string `json:"id"`

@@ -87,6 +87,22 @@ var holderCases = []testCase{
 			t.wantFree(key)
 		}
 	}},
+	{"the token of a minimum hold does not end that of another holder", func(t *test) {
+		leaveMinHold := func(holder string) {
+			c := t.claim(0, store.ClaimSpec{Holder: holder})
+			t.wantGranted(c)
+			t.release(c, longTTL, nil)
+		}
+		leaveMinHold("run-1")
+		first := t.wantStates(store.LockMinHold)[0].Token
+		t.release(t.claim(1, store.ClaimSpec{Token: first}), 0, nil)
+		leaveMinHold("run-10")
+
+		if _, err := t.claim(1, store.ClaimSpec{Token: first}).Release(t.context(), 0); !store.IsLoss(err) {
+			t.Errorf("Release with the first token = %v, want a loss", err)
+		}
+		t.wantStates(store.LockMinHold)
+	}},
 	{"readers are broken and freed one by one", func(t *test) {
 		readers := []store.Claim{t.hold(0, store.Shared), t.hold(0, store.Shared), t.hold(0, store.Shared)}
 		for _, c := range []store.Claim{readers[0], readers[2], readers[2]} {
