@@ -23,7 +23,8 @@ var fileVariables map[string]string
 var (
 	lineEnds      = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 	ourAssignment = regexp.MustCompile(Prefix + `\w+=`)
-	anyAssignment = regexp.MustCompile(`\s[A-Z_][A-Z0-9_]*=`)
+	urlAssignment = regexp.MustCompile(`\s[A-Z_][A-Z0-9_]*=`)
+	anyAssignment = regexp.MustCompile(`[\s;]\w+=|^[A-Z_][A-Z0-9_]*=`) // the parser trims a leading space
 )
 
 // ReadEnvFile reads a settings file, whose variables then override the environment for [Load]
@@ -55,10 +56,17 @@ func ReadEnvFile(path string) error {
 }
 
 // hasSecondAssignment reports whether a value includes what a shell would read as another
-// variable. A password, or a variable of another program, may contain such text.
+// variable. A password, also in a URL, or a variable of another program may contain such text.
 func hasSecondAssignment(name, value string) bool {
-	isPlainSetting := strings.HasPrefix(name, Prefix) && !strings.HasSuffix(name, "_PASSWORD")
-	return ourAssignment.MatchString(value) || isPlainSetting && anyAssignment.MatchString(value)
+	switch {
+	case ourAssignment.MatchString(value):
+		return true
+	case !strings.HasPrefix(name, Prefix), strings.HasSuffix(name, "_PASSWORD"):
+		return false
+	case strings.HasSuffix(name, "_URL"):
+		return urlAssignment.MatchString(value)
+	}
+	return anyAssignment.MatchString(value)
 }
 
 // describeParseError replaces envparse's messages, some of which quote a character of the line.
