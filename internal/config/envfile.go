@@ -23,8 +23,7 @@ var fileVariables map[string]string
 var (
 	lineEnds      = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 	ourAssignment = regexp.MustCompile(Prefix + `\w+=`)
-	urlAssignment = regexp.MustCompile(`\s[A-Z_][A-Z0-9_]*=`)
-	anyAssignment = regexp.MustCompile(`[\s;]\w+=|^[A-Z_][A-Z0-9_]*=`) // the parser trims a leading space
+	anyAssignment = regexp.MustCompile(`\s\w+=|;\w+=[^@]*$`) // a URL's password can contain a semicolon
 )
 
 // ReadEnvFile reads a settings file, whose variables then override the environment for [Load]
@@ -56,17 +55,10 @@ func ReadEnvFile(path string) error {
 }
 
 // hasSecondAssignment reports whether a value includes what a shell would read as another
-// variable. A password, also in a URL, or a variable of another program may contain such text.
+// variable. A password, or a variable of another program, may contain such text.
 func hasSecondAssignment(name, value string) bool {
-	switch {
-	case ourAssignment.MatchString(value):
-		return true
-	case !strings.HasPrefix(name, Prefix), strings.HasSuffix(name, "_PASSWORD"):
-		return false
-	case strings.HasSuffix(name, "_URL"):
-		return urlAssignment.MatchString(value)
-	}
-	return anyAssignment.MatchString(value)
+	isPlainSetting := strings.HasPrefix(name, Prefix) && !strings.HasSuffix(name, "_PASSWORD")
+	return ourAssignment.MatchString(value) || isPlainSetting && anyAssignment.MatchString(value)
 }
 
 // describeParseError replaces envparse's messages, some of which quote a character of the line.

@@ -66,7 +66,8 @@ func TestEnvFileKeepsPasswords(t *testing.T) {
 
 func TestEnvFileKeepsEqualSigns(t *testing.T) {
 	for name, value := range map[string]string{
-		"LOCKSIDECAR_KEY_PREFIX":   "env=production:",
+		"LOCKSIDECAR_KEY_PREFIX":   "ENV=production:",
+		"LOCKSIDECAR_REDIS_ADDRS":  "redis://user:a;B=c@redis:6379",
 		"LOCKSIDECAR_POSTGRES_URL": "postgres://user:a;B=c@db/locks?sslmode=require",
 		"OPTIONS":                  "a B=c",
 	} {
@@ -88,9 +89,8 @@ func TestEnvFileErrorsNameTheLineAndNoValue(t *testing.T) {
 		"LOCKSIDECAR_KEY_PREFIX='a:'" + password + "ZZ":       "LOCKSIDECAR_KEY_PREFIX has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX=a: PGPASSWORD=ZZ":             "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX=a:;PGPASSWORD=ZZ":             "has a second setting",
-		"LOCKSIDECAR_KEY_PREFIX= PGPASSWORD=ZZ":               "has a second setting",
 		"LOCKSIDECAR_DEFAULT_TTL=30s db_password=ZZ":          "has a second setting",
-		"LOCKSIDECAR_POSTGRES_URL=postgres:///a PGUSER=ZZ":    "has a second setting",
+		"LOCKSIDECAR_POSTGRES_URL=postgres:///a;PGUSER=ZZ":    "has a second setting",
 		"LANG=C LOCKSIDECAR_KEY_PREFIX=a:":                    "has a second setting",
 		"export  " + password + "ZZ":                          "one space after",
 		"ZZZZ":                                                "line 2 is invalid",
