@@ -23,7 +23,8 @@ var fileVariables map[string]string
 var (
 	lineEnds      = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 	ourAssignment = regexp.MustCompile(Prefix + `\w+=`)
-	anyAssignment = regexp.MustCompile(`\s\w+=|;\w+=[^@]*$`) // a URL's password can contain a semicolon
+	anyAssignment = regexp.MustCompile(`[\s;]\w+=`)
+	urlUserInfo   = regexp.MustCompile(`://[^/@\s]*@`)
 )
 
 // ReadEnvFile reads a settings file, whose variables then override the environment for [Load]
@@ -41,7 +42,7 @@ func ReadEnvFile(path string) error {
 
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		switch value := variables[name]; {
-		case hasSecondAssignment(name, value):
+		case hasSecondAssignment(text, name, value):
 			// The second setting would be lost, and a password could become part of the key prefix.
 			return fmt.Errorf("%s: the line of %s has a second setting; give each its own line", path, name)
 		case strings.HasPrefix(name, Prefix) && !utf8.ValidString(value):
@@ -55,10 +56,19 @@ func ReadEnvFile(path string) error {
 }
 
 // hasSecondAssignment reports whether a value includes what a shell would read as another
-// variable. A password, or a variable of another program, may contain such text.
-func hasSecondAssignment(name, value string) bool {
-	isPlainSetting := strings.HasPrefix(name, Prefix) && !strings.HasSuffix(name, "_PASSWORD")
-	return ourAssignment.MatchString(value) || isPlainSetting && anyAssignment.MatchString(value)
+// variable. A password, also in a URL, or a variable of another program, may contain such text.
+func hasSecondAssignment(file, name, value string) bool {
+	if ourAssignment.MatchString(value) {
+		return true
+	}
+	if !strings.HasPrefix(name, Prefix) || strings.HasSuffix(name, "_PASSWORD") {
+		return false
+	}
+
+	if strings.Contains(file, name+"= ") {
+		value = " " + value // envparse drops the space in "NAME= OTHER=x"
+	}
+	return anyAssignment.MatchString(urlUserInfo.ReplaceAllString(value, "://"))
 }
 
 // describeParseError replaces envparse's messages, some of which quote a character of the line.

@@ -35,6 +35,7 @@ func TestEnvFileAsPeopleSaveIt(t *testing.T) {
 		"no quotes":        strings.ReplaceAll(clean, "'", ""),
 		"double quotes":    strings.ReplaceAll(clean, "'", `"`),
 		"spaces":           "  " + strings.ReplaceAll(clean, "=", " = "),
+		"space after =":    strings.ReplaceAll(clean, "=", "= "),
 		"no final newline": strings.TrimSpace(clean),
 		"repeated name":    "LOCKSIDECAR_KEY_PREFIX=first:\n" + clean,
 	} {
@@ -55,6 +56,7 @@ func TestEnvFileKeepsPasswords(t *testing.T) {
 		`'a$b&c "d\e #'`: `a$b&c "d\e #`,
 		`"$(A) ${B} \\"`: `$(A) ${B} \`,
 		`'a BC=d'`:       `a BC=d`,
+		` YQ==`:          `YQ==`,
 		`'café'`:         `café`,
 	} {
 		verify.NoError(t, readEnvFile(t, "LOCKSIDECAR_REDIS_PASSWORD="+written))
@@ -89,6 +91,12 @@ func TestEnvFileErrorsNameTheLineAndNoValue(t *testing.T) {
 		"LOCKSIDECAR_KEY_PREFIX='a:'" + password + "ZZ":       "LOCKSIDECAR_KEY_PREFIX has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX=a: PGPASSWORD=ZZ":             "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX=a:;PGPASSWORD=ZZ":             "has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX=a:;PGPASSWORD=Z@Z":            "has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX=a:;URL=postgres://u:ZZ@db":    "has a second setting",
+		"LOCKSIDECAR_REDIS_ADDRS=redis://u:p@r;SECRET=Z@Z":    "has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX= PGPASSWORD=ZZ":               "has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX='' PGPASSWORD=ZZ":             "has a second setting",
+		"export LOCKSIDECAR_HOLDER=  PGPASSWORD='ZZ'":         "has a second setting",
 		"LOCKSIDECAR_DEFAULT_TTL=30s db_password=ZZ":          "has a second setting",
 		"LOCKSIDECAR_POSTGRES_URL=postgres:///a;PGUSER=ZZ":    "has a second setting",
 		"LANG=C LOCKSIDECAR_KEY_PREFIX=a:":                    "has a second setting",
@@ -98,7 +106,8 @@ func TestEnvFileErrorsNameTheLineAndNoValue(t *testing.T) {
 	} {
 		err := readEnvFile(t, "LOCKSIDECAR_REDIS_ADDRS=redis:6379\n"+line+"\n")
 		if err == nil {
-			t.Fatalf("no error for %.60q", line)
+			t.Errorf("no error for %.60q", line)
+			continue
 		}
 		path, message, _ := strings.Cut(err.Error(), ": ")
 		verify.Contains(t, "the error's path", path, "/file")
