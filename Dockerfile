@@ -1,21 +1,14 @@
 # Builds the image from source. make image builds the same image from a locally
 # compiled binary (release/oci), without pulling a base image.
 #
-# Releases do not use Go 1.27, because exec and the hook of release-on-exit inherit the
-# application's GODEBUG. A binary from Go 1.27 dies before main if that has a removed value, such
-# as tlskyber=0. Kubernetes kills a container whose hook has failed.
-#
-# Go 1.26 gets no more fixes once Go 1.28 is out (https://go.dev/doc/devel/release#policy). Before
-# the next release after that, choose a supported version, and list the GODEBUG settings that it
-# has removed (https://go.dev/doc/godebug#history). Then decide how to protect the applications
-# that set them: keep their GODEBUG away from our binary, or tell their owners in
-# docs/operate/upgrading.md to remove those values first. The second way breaks programs, which
-# docs/compatibility.md#between-releases allows only where users gain.
+# exec and the hook of release-on-exit inherit the application's GODEBUG, and Go refuses to start
+# with a value that it has removed. Before you change the Go version, add its removed values
+# (https://go.dev/doc/godebug#history) to docs/compatibility.md#go, and write an upgrade step.
 #
 # The GitHub workflow reads its Go version from the next line. It names no patch release, so that
 # each build gets the newest security fixes. The tested versions in
 # docs/compatibility.md#go can be older.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

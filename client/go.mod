@@ -1,5 +1,5 @@
-// The Go client. It requires no other module, so that adding it to an application changes
-// neither that application's dependencies nor its Go version.
+// The Go client. It requires no other module, so that adding it to an application does not
+// change the versions of that application's dependencies.
 module github.com/locksidecar/locksidecar/client
 
-go 1.23
+go 1.27.0

@@ -120,7 +120,7 @@ func (l *Lock) preventsRecord(loss error) bool {
 // outlasted reports whether the sidecar has kept the lock beyond a loss that only this
 // client's timer has declared, as happens while this process is paused.
 func (l *Lock) outlasted(loss error) bool {
-	lost, _ := asType[*Error](loss)
+	lost, _ := errors.AsType[*Error](loss)
 	if lost.Cause != "expired" && lost.Cause != "max_hold" && lost.Cause != "shutdown" {
 		return false
 	}
@@ -163,7 +163,7 @@ func (l *Lock) record(params url.Values) error {
 	var unanswered error
 	for {
 		err := l.sendRelease(params)
-		refused, _ := asType[*Error](err)
+		refused, _ := errors.AsType[*Error](err)
 		switch {
 		case err == nil:
 			return nil

@@ -12,10 +12,10 @@ func TestProbeNoticesAFailedStoreAndItsRecovery(t *testing.T) {
 	}
 	c, _ := startScripted(t, 0, map[string][]http.HandlerFunc{"GET": {store("timeout"), store("ok"), store("timeout")}})
 
-	c.probe(testContext(t))
+	c.probe(t.Context())
 	wantEqual(t, "an outage is logged", len(c.outages.kinds) > 0, true)
-	c.probe(testContext(t))
+	c.probe(t.Context())
 	wantEqual(t, "the recovery is logged", len(c.outages.kinds) > 0, false)
-	c.probe(testContext(t))
+	c.probe(t.Context())
 	wantEqual(t, "another outage is logged at once", len(c.outages.kinds) > 0, false)
 }

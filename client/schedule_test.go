@@ -45,7 +45,7 @@ func TestScheduleRetriesLastSuccessWhileHoldingKey(t *testing.T) {
 		}
 	})
 
-	ctx, stop := context.WithTimeout(testContext(t), testTimeout)
+	ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
 	wantError(t, c.Schedule(ctx, "k", "0 3 * * *", func(context.Context, *Lock, time.Time) error {
 		stop() // which must not interrupt the recording
@@ -66,7 +66,7 @@ func TestIdleSchedulesShareConnections(t *testing.T) {
 		_, _ = io.WriteString(w, `{"after":"2027-01-07T03:00:00Z","sleep_ms":60000}`)
 	})
 
-	ctx, stop := context.WithCancel(testContext(t))
+	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	results := make(chan error, schedules)
 	for range schedules {
@@ -107,7 +107,7 @@ func TestScheduleLogsAnUnexpectedEnd(t *testing.T) {
 		runtime.Goexit()
 		return nil
 	}
-	stopped, stop := context.WithCancel(testContext(t))
+	stopped, stop := context.WithCancel(t.Context())
 	stop()
 
 	for _, test := range []struct {
@@ -118,10 +118,10 @@ func TestScheduleLogsAnUnexpectedEnd(t *testing.T) {
 		wantPanic bool
 	}{
 		{name: "stop", call: func() error { return c.Schedule(stopped, "k", "@daily", nil) }},
-		{name: "invalid option", call: func() error { return c.Schedule(testContext(t), "k", "@daily", nil, Shared()) }, wantCause: "remove Limit and Shared", wantErr: ErrInvalid},
-		{name: "refusal", call: func() error { return c.Schedule(testContext(t), "k", "nonsense", nil) }, wantCause: "refused: the detail", wantErr: ErrInvalid},
-		{name: "panic", call: func() error { return c.Schedule(testContext(t), "k", "@daily", nil, nil) }, wantCause: "panic: runtime error", wantPanic: true},
-		{name: "Goexit", call: func() error { return c.Schedule(testContext(t), "k", "@daily", exit) }, wantCause: "runtime.Goexit"},
+		{name: "invalid option", call: func() error { return c.Schedule(t.Context(), "k", "@daily", nil, Shared()) }, wantCause: "remove Limit and Shared", wantErr: ErrInvalid},
+		{name: "refusal", call: func() error { return c.Schedule(t.Context(), "k", "nonsense", nil) }, wantCause: "refused: the detail", wantErr: ErrInvalid},
+		{name: "panic", call: func() error { return c.Schedule(t.Context(), "k", "@daily", nil, nil) }, wantCause: "panic: runtime error", wantPanic: true},
+		{name: "Goexit", call: func() error { return c.Schedule(t.Context(), "k", "@daily", exit) }, wantCause: "runtime.Goexit"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var logged strings.Builder

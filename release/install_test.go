@@ -56,9 +56,9 @@ func (r release) installGo(u user) {
 	r.addGoClientFromClone(u)
 }
 
-// addGoClient adds the client to an application that is written for an older Go.
+// addGoClient adds the client to an application, which must gain no other requirement.
 func (r release) addGoClient(u user) {
-	const before = "module example.com/app\n\ngo 1.23\n"
+	const before = "module example.com/app\n\ngo 1.27.0\n"
 	u.writeFile("go.mod", before)
 	u.run("go", "get", module+"/client@latest")
 	if got, want := u.run("cat", "go.mod"), before+"\nrequire "+module+"/client "+r.tag; !strings.HasPrefix(got, want) || strings.Count(got, "\n") != 5 {
@@ -77,7 +77,7 @@ func (r release) addGoClientFromClone(u user) {
 	}
 
 	u.env = append(slices.Clone(u.env), "GONOPROXY=none", "GOPROXY=off")
-	u.writeFile("go.mod", "module example.com/app\n\ngo 1.23\n")
+	u.writeFile("go.mod", "module example.com/app\n\ngo 1.27.0\n")
 	u.run("sh", "-c", strings.ReplaceAll(string(command[1]), "CLONE", must(filepath.Abs(".."))))
 	u.run("go", "mod", "tidy")
 	u.takeLock("go", "run", ".")

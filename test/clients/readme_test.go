@@ -49,7 +49,7 @@ func TestGoReadme(t *testing.T) {
 	t.Parallel()
 	dir, _ := writeReadmeTests(t, "client/README.md", "readme%d_test.go")
 	const module = "github.com/locksidecar/locksidecar/client"
-	goMod := fmt.Sprintf("module shop\ngo 1.23\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, filepath.Join(sidecartest.Root, "client"))
+	goMod := fmt.Sprintf("module shop\ngo 1.27.0\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, filepath.Join(sidecartest.Root, "client"))
 	if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte(goMod), 0o600); err != nil {
 		t.Fatal(err)
 	}
