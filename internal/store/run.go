@@ -41,11 +41,11 @@ func (k Key) RunPrefix() string { return string(k) + runSeparator }
 
 // SplitRun is the inverse of [RunKey]. It reports false if k is not the key of a run.
 func (k Key) SplitRun() (key Key, id string, ok bool) {
-	i := strings.LastIndex(string(k), runSeparator)
-	if i <= 0 || i == len(k)-1 {
+	name, escapedID, _ := strings.CutLast(string(k), runSeparator)
+	if name == "" || escapedID == "" {
 		return "", "", false
 	}
-	return k[:i], idUnescaper.Replace(string(k[i+1:])), true
+	return Key(name), idUnescaper.Replace(escapedID), true
 }
 
 // TickID returns the run ID of a schedule's tick.

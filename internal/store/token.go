@@ -78,13 +78,12 @@ func (t Token) Tombstone(state LockState) Token {
 // false and both strings are empty.
 func ReadValue(value string) (holder, tombstone string, ours bool) {
 	rest, hasPrefix := strings.CutPrefix(value, tokenPrefix)
-	slash := strings.LastIndexByte(rest, '/')
-	if !hasPrefix || slash < 0 {
+	holder, last, hasSlash := strings.CutLast(rest, "/")
+	if !hasPrefix || !hasSlash {
 		return "", "", false
 	}
 
-	holder = rest[:slash]
-	if state, ok := strings.CutPrefix(rest[slash+1:], tombstoneMarker); ok {
+	if state, ok := strings.CutPrefix(last, tombstoneMarker); ok {
 		return holder, state, true
 	}
 	return holder, "", true

@@ -132,13 +132,12 @@ func parseRedirect(text, origin string) (addr string, asking, ok bool) {
 	}
 
 	// Redis does not put brackets around an IPv6 address.
-	endpoint := words[2]
-	colon := strings.LastIndexByte(endpoint, ':')
-	if colon < 0 {
+	host, port, found := strings.CutLast(words[2], ":")
+	if !found {
 		return "", false, false
 	}
 
-	addr, ok = resolveEndpoint(strings.Trim(endpoint[:colon], "[]"), endpoint[colon+1:], origin)
+	addr, ok = resolveEndpoint(strings.Trim(host, "[]"), port, origin)
 	return addr, words[0] == "ASK", ok
 }
 

@@ -110,12 +110,12 @@ func stripScriptPosition(text string) string {
 	const marker = "@user_script:"
 	message := strings.TrimPrefix(text, "ERR ")
 	oldFormat := strings.HasPrefix(message, "Error running script") || strings.HasPrefix(message, marker)
-	index := strings.LastIndex(text, marker)
-	if !oldFormat || index < 0 {
+	_, cause, found := strings.CutLast(text, marker)
+	if !oldFormat || !found {
 		return text
 	}
 
-	text = strings.TrimLeft(text[index+len(marker):], " 0123456789:-")
+	text = strings.TrimLeft(cause, " 0123456789:-")
 	if code, _, _ := strings.Cut(text, " "); code != strings.ToUpper(code) {
 		return "ERR " + text
 	}

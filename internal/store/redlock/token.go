@@ -24,17 +24,17 @@ func attemptToken(claim store.Token, waits bool, n int) store.Token {
 // of Redis format 1, which has no attempt number, is returned unchanged, with n = 0.
 func parseToken(stored store.Token) (claim store.Token, waits bool, n uint64) {
 	value := stored.Reveal()
-	dot := strings.LastIndexByte(value, '.')
-	if _, _, ours := store.ReadValue(value); !ours || dot < 0 {
+	base, suffix, found := strings.CutLast(value, ".")
+	if _, _, ours := store.ReadValue(value); !ours || !found {
 		return stored, false, 0
 	}
 
-	number, waits := strings.CutPrefix(value[dot+1:], "w")
+	number, waits := strings.CutPrefix(suffix, "w")
 	n, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
 		return stored, false, 0
 	}
-	return store.TokenFromStore(value[:dot]), waits, n
+	return store.TokenFromStore(base), waits, n
 }
 
 // claimToken returns the token of the claim that a stored value belongs to. It keeps
