@@ -43,3 +43,13 @@ func TestSlidingWindowEndsAfterKeep(t *testing.T) {
 	verify.Equal(t, "the first start with a short window works", works(short), true)
 	verify.Eventually(t, "a later start works", func() bool { return works(short) })
 }
+
+func TestOnlyTheCommandGetsARemovedGODEBUG(t *testing.T) {
+	t.Parallel()
+	line := findAll(t, upgradePage, `(?m)^GODEBUG=.*`)[0][0]
+	term := newTerminal(t, sidecartest.Start(t))
+	term.saveProgram("report.sh", `echo "got $GODEBUG"; exit 3`)
+
+	term.start("export GODEBUG=tlskyber=0; "+line).WantExit(3, "got tlskyber=0")
+	term.sidecar.Must(404, "GET", "/locks/report", "")
+}

@@ -102,6 +102,8 @@ func TestDefaultSkipsPodsThatItCouldHarm(t *testing.T) {
 		"spec: {containers: [{env: [{name: LOCKSIDECAR_URL, valueFrom: {configMapKeyRef: {name: a, key: url}}}]}]}",
 		"spec: {containers: [{env: [{name: GOMEMLIMIT, value: 512Mi}]}]}",
 		"spec: {containers: [{env: [{name: GOMEMLIMIT, valueFrom: {configMapKeyRef: {name: c, key: k}}}]}]}",
+		"spec: {containers: [{env: [{name: GODEBUG, value: 'madvdontneed=1,tlskyber=0'}]}]}",
+		"spec: {containers: [{env: [{name: GODEBUG, valueFrom: {configMapKeyRef: {name: c, key: k}}}]}]}",
 		"spec: {containers: [{resources: {limits: {memory: 16Mi}}}]}",
 		"spec: {containers: [{resources: {limits: {ephemeral-storage: 20Mi}}}]}",
 		"spec: {resources: {limits: {memory: 30Mi}}}",

@@ -26,12 +26,13 @@ Their containers, such as a service mesh's, do not count, because policies run b
   expression: >-
     [dyn(object.spec), dyn(variables.app)].all(owner, {"memory": "32Mi", "ephemeral-storage": "256Mi"}.all(r, least,
       owner.?resources.?limits[?r].optMap(limit, !quantity(string(limit)).isLessThan(quantity(least))).orValue(true)))
-# Go does not start with an invalid GOMEMLIMIT. A custom security profile may allow only the application.
+# Go does not start with an invalid GOMEMLIMIT, or with a GODEBUG value that its version has removed.
+# A custom security profile may allow only the application.
 - name: hook_can_run
   expression: >-
     (!variables.app.?lifecycle.?postStart.hasValue() ||
       variables.app.lifecycle.postStart.?exec.?command.orValue([]) == {{ include "locksidecar.exitHook" . }}) &&
-    variables.app.?env.orValue([]).all(e,
+    variables.app.?env.orValue([]).all(e, e.name != "GODEBUG" &&
       (e.name != "LOCKSIDECAR_URL" || e.?value.orValue("").matches(r'^(http://)?(localhost|127[.]0[.]0[.]1|\[::1\]):{{ .api.port }}/?$')) &&
       (e.name != "GOMEMLIMIT" || e.?valueFrom.?resourceFieldRef.hasValue() || e.?value.orValue("").matches(r'^(off|[0-9]+(B|[KMGT]iB)?)$'))) &&
     [dyn(object.spec), dyn(variables.app)].all(owner,
