@@ -22,7 +22,8 @@ var fileVariables map[string]string
 
 var (
 	lineEnds      = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-	ourAssignment = regexp.MustCompile(Prefix + `\w+=`)
+	ourAssignment = regexp.MustCompile(Prefix + `\w+\s*=`)
+	lineStart     = regexp.MustCompile(`(?m)^\s*(?:export )?(\w+)[ \t]*=([ \t]?)`)
 	anyAssignment = regexp.MustCompile(`[\s;]\w+=`)
 	urlUserInfo   = regexp.MustCompile(`://[^/@\s]*@`)
 )
@@ -35,14 +36,21 @@ func ReadEnvFile(path string) error {
 		return err
 	}
 
-	variables, err := envparse.Parse(strings.NewReader(lineEnds.Replace(text)))
+	text = lineEnds.Replace(text)
+	variables, err := envparse.Parse(strings.NewReader(text))
 	if invalid, ok := errors.AsType[*envparse.ParseError](err); ok {
 		return fmt.Errorf("%s: %s", path, describeParseError(invalid))
 	}
 
+	// envparse drops the space that tells "NAME= OTHER=x" from the value "OTHER=x".
+	leadingSpace := map[string]string{}
+	for _, match := range lineStart.FindAllStringSubmatch(text, -1) {
+		leadingSpace[match[1]] = match[2]
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		switch value := variables[name]; {
-		case hasSecondAssignment(text, name, value):
+		case hasSecondAssignment(name, leadingSpace[name]+value):
 			// The second setting would be lost, and a password could become part of the key prefix.
 			return fmt.Errorf("%s: the line of %s has a second setting; give each its own line", path, name)
 		case strings.HasPrefix(name, Prefix) && !utf8.ValidString(value):
@@ -57,16 +65,12 @@ func ReadEnvFile(path string) error {
 
 // hasSecondAssignment reports whether a value includes what a shell would read as another
 // variable. A password, also in a URL, or a variable of another program, may contain such text.
-func hasSecondAssignment(file, name, value string) bool {
+func hasSecondAssignment(name, value string) bool {
 	if ourAssignment.MatchString(value) {
 		return true
 	}
 	if !strings.HasPrefix(name, Prefix) || strings.HasSuffix(name, "_PASSWORD") {
 		return false
-	}
-
-	if strings.Contains(file, name+"= ") {
-		value = " " + value // envparse drops the space in "NAME= OTHER=x"
 	}
 	return anyAssignment.MatchString(urlUserInfo.ReplaceAllString(value, "://"))
 }

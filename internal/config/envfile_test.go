@@ -73,7 +73,7 @@ func TestEnvFileKeepsEqualSigns(t *testing.T) {
 		"LOCKSIDECAR_POSTGRES_URL": "postgres://user:a;B=c@db/locks?sslmode=require",
 		"OPTIONS":                  "a B=c",
 	} {
-		verify.NoError(t, readEnvFile(t, name+"='"+value+"'"))
+		verify.NoError(t, readEnvFile(t, name+"= replaced\n"+name+"='"+value+"'\n# "+name+"= a comment"))
 		verify.Equal(t, name, Getenv(name), value)
 	}
 }
@@ -94,6 +94,9 @@ func TestEnvFileErrorsNameTheLineAndNoValue(t *testing.T) {
 		"LOCKSIDECAR_KEY_PREFIX=a:;PGPASSWORD=Z@Z":            "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX=a:;URL=postgres://u:ZZ@db":    "has a second setting",
 		"LOCKSIDECAR_REDIS_ADDRS=redis://u:p@r;SECRET=Z@Z":    "has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX = PGPASSWORD=ZZ":              "has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX=\tPGPASSWORD=ZZ":              "has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX = a: LOCKSIDECAR_HOLDER = ZZ": "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX= PGPASSWORD=ZZ":               "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX='' PGPASSWORD=ZZ":             "has a second setting",
 		"export LOCKSIDECAR_HOLDER=  PGPASSWORD='ZZ'":         "has a second setting",
