@@ -23,8 +23,8 @@ var fileVariables map[string]string
 var (
 	lineEnds      = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 	ourAssignment = regexp.MustCompile(Prefix + `\w+\s*=`)
-	lineStart     = regexp.MustCompile(`(?m)^\s*(?:export )?(\w+)[ \t]*=([ \t]?)`)
-	anyAssignment = regexp.MustCompile(`[\s;]\w+=`)
+	lineStart     = regexp.MustCompile(`(?m)^\s*(?:export )?(\w+)[ \t]*=(?:([ \t]+)\w)?`)
+	anyAssignment = regexp.MustCompile(`[\s;]\w+\s*=`)
 	urlUserInfo   = regexp.MustCompile(`://[^/@\s]*@`)
 )
 

@@ -75,6 +75,9 @@ func TestEnvFileKeepsEqualSigns(t *testing.T) {
 	} {
 		verify.NoError(t, readEnvFile(t, name+"= replaced\n"+name+"='"+value+"'\n# "+name+"= a comment"))
 		verify.Equal(t, name, Getenv(name), value)
+
+		verify.NoError(t, readEnvFile(t, name+" = '"+value+"'"))
+		verify.Equal(t, name+" with spaces", Getenv(name), value)
 	}
 }
 
@@ -97,6 +100,7 @@ func TestEnvFileErrorsNameTheLineAndNoValue(t *testing.T) {
 		"LOCKSIDECAR_KEY_PREFIX = PGPASSWORD=ZZ":              "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX=\tPGPASSWORD=ZZ":              "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX = a: LOCKSIDECAR_HOLDER = ZZ": "has a second setting",
+		"LOCKSIDECAR_KEY_PREFIX = a: PGPASSWORD = ZZ":         "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX= PGPASSWORD=ZZ":               "has a second setting",
 		"LOCKSIDECAR_KEY_PREFIX='' PGPASSWORD=ZZ":             "has a second setting",
 		"export LOCKSIDECAR_HOLDER=  PGPASSWORD='ZZ'":         "has a second setting",
