@@ -118,16 +118,7 @@ var chartValues = map[string]string{
 	"store.type is etcd":      "store.type=etcd,store.etcd.addresses={etcd:2379}",
 	"store.type is zookeeper": "store.type=zookeeper,store.zookeeper.addresses={zookeeper:2181}",
 
-	"extraEnv refers to the pod's namespace":           "redis.addresses={redis:6379},extraEnv.LOCKSIDECAR_KEY_PREFIX=$(POD_NAMESPACE):",
-	"extraEnv refers to the variable that it replaces": "redis.addresses={redis:6379},extraEnv.LOCKSIDECAR_KEY_PREFIX=$(LOCKSIDECAR_KEY_PREFIX)shop:",
-	"extraEnv sets POD_NAME":                           "redis.addresses={redis:6379},extraEnv.POD_NAME=a",
-	"extraEnv sets POD_NAMESPACE":                      "redis.addresses={redis:6379},extraEnv.POD_NAMESPACE=a",
-
-	"redis has the addresses of etcd":      "store.type=etcd,redis.addresses={etcd:2379}",
-	"redis has the addresses of ZooKeeper": "store.type=zookeeper,redis.addresses={zookeeper:2181}",
-
-	"store is null":           "redis.addresses={redis:6379},store=null",
-	"securityContext is null": "redis.addresses={redis:6379},securityContext=null",
+	"extraEnv refers to the pod's namespace": "redis.addresses={redis:6379},extraEnv.LOCKSIDECAR_KEY_PREFIX=$(POD_NAMESPACE):",
 }
 
 // The tests in e2e/chart check what the values render.

@@ -30,30 +30,10 @@ func TestCommandsAndFlags(t *testing.T) {
 				expandAll(help, `^ +(-\w), (--[\w-]+) `, command+" $1 is short for $2"),
 				expandAll(help, `^ +(?:-\w, )?(--[\w-]+)  `, command+" $1 takes no value"),
 				expandAll(help, `^ +(?:-\w, )?(--[\w-]+) \S+  `, command+" $1 takes a value"),
-				hiddenFlagFacts(t, v, command),
 			)
 		}
 		return facts
 	})
-}
-
-// hiddenFlags are accepted by the release, although its help does not show them.
-var hiddenFlags = map[string][]string{
-	"exec": {"--every", "--once", "--free-on-failure"},
-	"lock": {"--min-hold"},
-}
-
-// hiddenFlagFacts describes the hidden flags that a command accepts.
-func hiddenFlagFacts(t *testing.T, v *version, command string) []string {
-	var facts []string
-	for _, flag := range hiddenFlags[command] {
-		if code, _ := v.run(t, nil, command, flag+"=1h", "--help"); code == 0 {
-			facts = append(facts, command+" "+flag+" takes a value")
-		} else if code, _ := v.run(t, nil, command, flag, "--help"); code == 0 {
-			facts = append(facts, command+" "+flag+" takes no value")
-		}
-	}
-	return facts
 }
 
 func TestExitCodesAndOutputVariables(t *testing.T) {
@@ -93,7 +73,7 @@ func TestCommandsForRuns(t *testing.T) {
 		"exec --wait forever --background-wait 1s --stop-daemons job -- env",
 
 		"exec --id= job -- true", "exec --keep 1h job -- true", "exec --id 4 --keep 0s job -- true",
-		"exec --cron nonsense job -- true", "exec --cron @daily --id 4 job -- true", "exec --id 4 --once 1h job -- true",
+		"exec --cron nonsense job -- true", "exec --cron @daily --id 4 job -- true",
 		"schema", "schema --schema pg_x", "schema --role=", "version -o json",
 	}
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
+	"github.com/locksidecar/locksidecar/internal/testutil/stores"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -35,71 +36,25 @@ func TestVersionsShareTheRestartGuard(t *testing.T) {
 	raised.must(t, http.StatusConflict, "POST", "/locks/old")
 }
 
-// The release has no restart guard by default, and obeys the marker of the current version.
 func TestVersionsShareTheDefaultRestartGuard(t *testing.T) {
-	buildBoth(t)
-	server := redistest.Start(t)
-	settings := []string{"REDIS_ADDRS=" + server.Addr(), sidecartest.DefaultGuard}
-	released := latest.serve(t, settings...)
-	released.must(t, http.StatusCreated, "POST", "/locks/old")
+	inBothOrders(t, stores.Only("the marker is Redis's", stores.Single), func(t *testing.T, first, second *version, store *stores.Store) {
+		server := store.Redis[0]
+		settings := store.Settings(sidecartest.DefaultGuard)
+		creator := first.start(t, settings...)
+		awaitGuardMarker(t, server, "30000")
+		server.AgeGuard(time.Minute)
+		creator.must(t, http.StatusCreated, "POST", "/locks/first")
 
-	upgraded := current.start(t, settings...)
-	awaitGuardMarker(t, server, "30000")
-	server.AgeGuard(time.Minute)
-	upgraded.must(t, http.StatusConflict, "POST", "/locks/old")
-	upgraded.must(t, http.StatusCreated, "POST", "/locks/current")
-	released.Await("other sidecars use a restart guard of 30s")
-	released.must(t, http.StatusCreated, "POST", "/locks/second")
+		other := second.start(t, settings...)
+		other.must(t, http.StatusConflict, "POST", "/locks/first")
+		other.must(t, http.StatusCreated, "POST", "/locks/second")
+		creator.must(t, http.StatusCreated, "POST", "/locks/third")
 
-	server.Do("FLUSHALL")
-	for _, s := range []*sidecar{released, upgraded} {
-		verify.Contains(t, "the response after a flush", s.Call("POST", "/locks/third").Body, "store_recovering")
-	}
-}
-
-func TestDefaultsOnRedis(t *testing.T) {
-	buildBoth(t)
-	compareFacts(t, func(v *version) (facts []string) {
-		try := func(fact string, prepare func(*redistest.Server), works func(s *sidecar) bool) {
-			server := redistest.Start(t, "maxmemory-policy volatile-lru")
-			s := v.start(t, "REDIS_ADDRS="+server.Addr(), sidecartest.DefaultGuard)
-			if v == current {
-				awaitGuardMarker(t, server, "30000")
-				server.AgeGuard(time.Minute)
-			}
-			s.AwaitReady()
-
-			prepare(server)
-			if works(s) {
-				facts = append(facts, fact)
-			}
+		server.Do("FLUSHALL")
+		for _, s := range []*sidecar{creator, other} {
+			verify.Equal(t, s.name+": code after a flush", s.Call("POST", "/locks/free").Code, "store_recovering")
 		}
-		grants := func(s *sidecar) bool { return s.Call("POST", "/locks/k?ttl=1h").Status == http.StatusCreated }
-		nothing := func(*redistest.Server) {}
-
-		try("grants a lock with a long TTL", nothing, grants)
-		try("grants a lock without INFO", func(r *redistest.Server) { r.Do("ACL", "SETUSER", "default", "-info") }, grants)
-		try("grants a lock just after a flush", func(r *redistest.Server) { r.Do("FLUSHALL") }, grants)
-		try("grants a lock just after an eviction", evictOneKey(t), grants)
-		try("a validity can exceed 30 s", nothing, func(s *sidecar) bool {
-			grant := s.Call("POST", "/locks/k?ttl=1h")
-			return grant.ValidUntil().Sub(grant.ReceivedAt) > 30*time.Second
-		})
-		try("--at-most-once runs without an append-only file", nothing, func(s *sidecar) bool {
-			code, _ := v.run(t, s.client(), "exec", "--id", "1", "--at-most-once", "k", "--", "true")
-			return code == 0
-		})
-		return facts
 	})
-}
-
-func evictOneKey(t *testing.T) func(*redistest.Server) {
-	return func(server *redistest.Server) {
-		server.Do("SET", "cache", "", "EX", 600)
-		server.Do("CONFIG", "SET", "maxmemory", 1)
-		verify.Eventually(t, "the key is evicted", func() bool { return len(server.Keys("cache")) == 0 })
-		server.Do("CONFIG", "SET", "maxmemory", 0)
-	}
 }
 
 // awaitGuardMarker waits until the marker, which is the server's run ID, the period and its start,

@@ -90,9 +90,9 @@ func TestStoredMinimumHolds(t *testing.T) {
 	})
 }
 
-// The upgrade step for these flags removes a leftover hold with break.
+// The flags --every and --once have left minimum holds, which break must be able to end.
 func TestStoredHoldsOfRemovedFlags(t *testing.T) {
-	forEachWriter(t, "0.3.0", oneOfEachFormat, func(t *testing.T, old *version, store *stores.Store) {
+	forEachWriterUntil(t, "0.3.0", "0.10.0", oneOfEachFormat, func(t *testing.T, old *version, store *stores.Store) {
 		writer := old.serve(t, store.Settings()...)
 		old.mustRun(t, writer.client(), "exec", "--every=1h", "every", "--", "true")
 		old.mustRun(t, writer.client(), "exec", "--once=1h", "once", "--", "true")

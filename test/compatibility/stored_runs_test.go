@@ -50,17 +50,14 @@ func TestStoredLastSuccess(t *testing.T) {
 		// A job has two keys for its last success, so it takes two runs to write both.
 		writer := old.serve(t, store.Settings()...)
 		old.mustRun(t, writer.client(), "exec", "--id=1", "report", "--", "true")
-		old.succeedAfterSIGTERM(t, writer, "report", "2/ü@")
+		old.mustRun(t, writer.client(), "exec", "--id=2/ü@", "report", "--", "true")
 
 		written := writer.lastSuccess(t, "report")
-		verify.Equal(t, "last success in "+old.name, written, sidecartest.Success{ID: "2/ü@", At: written.At, Host: writer.pod, Signal: "SIGTERM"})
+		verify.Equal(t, "last success in "+old.name, written, sidecartest.Success{ID: "2/ü@", At: written.At, Host: writer.pod})
 		writer.terminate()
 
 		reader := current.serve(t, store.Settings()...)
 		verify.Equal(t, "last success", reader.lastSuccess(t, "report"), written)
-
-		skip := sidecartest.Launch(t, sidecartest.Command(t, current.binary, reader.client(), "exec", "--id=2/ü@", "report", "--", "false"))
-		skip.WantExit(0, "skipped", "after SIGTERM")
 
 		// Its keys are not locks.
 		if got, want := reader.must(t, http.StatusOK, "GET", "/locks?all=true").Keys(), []string{"report@1", "report@2/ü%40"}; !slices.Equal(got, want) {
@@ -74,11 +71,33 @@ func TestStoredLastSuccess(t *testing.T) {
 	})
 }
 
+// Before 0.10.0, a run succeeded if its command exited 0 after a signal.
+func TestStoredSuccessAfterSIGTERM(t *testing.T) {
+	forEachWriterUntil(t, "0.5.0", "0.10.0", oneOfEachFormat, func(t *testing.T, old *version, store *stores.Store) {
+		writer := old.serve(t, store.Settings()...)
+		job := sidecartest.Launch(t, sidecartest.Command(t, old.binary, writer.client(),
+			"exec", "--id=1", "report", "--", "sh", "-c", `trap "exit 0" TERM; echo started; while :; do sleep 0.1; done`))
+		job.Await("started")
+		job.Signal(syscall.SIGTERM)
+		job.WaitExit()
+
+		written := writer.lastSuccess(t, "report")
+		verify.Equal(t, "last success in "+old.name, written, sidecartest.Success{ID: "1", At: written.At, Host: writer.pod, Signal: "SIGTERM"})
+		writer.terminate()
+
+		reader := current.serve(t, store.Settings()...)
+		verify.Equal(t, "last success", reader.lastSuccess(t, "report"), written)
+
+		skip := sidecartest.Launch(t, sidecartest.Command(t, current.binary, reader.client(), "exec", "--id=1", "report", "--", "false"))
+		skip.WantExit(0, "skipped", "after SIGTERM")
+	})
+}
+
 // The record prevents a second start, but must not count as a success.
 func TestStoredAtMostOnceRecord(t *testing.T) {
 	forEachWriter(t, "0.6.0", oneOfEachFormat, func(t *testing.T, old *version, store *stores.Store) {
 		r := runWithID("invoices", "1", "invoices@1", 24*time.Hour)
-		writer := old.serve(t, store.Settings()...)
+		writer := old.serve(t, store.Settings("ACCEPTED_CHECKS=persistence")...) // Redis has no append-only file
 		code, _ := old.run(t, writer.client(), "exec", "--at-most-once", "--note=first", r.flag, r.job, "--", "false")
 		verify.Equal(t, "exit code of the failed run", code, 1)
 		writer.terminate()

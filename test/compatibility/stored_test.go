@@ -20,7 +20,18 @@ func releasesFrom(first string) []*version {
 // forEachWriter runs test in a parallel subtest for each release from the version first on, on
 // each store that the release supports. The test must stop the release before it reads the data.
 func forEachWriter(t *testing.T, first string, skips stores.Skips, test func(t *testing.T, old *version, store *stores.Store)) {
-	for _, old := range releasesFrom(first) {
+	forWriters(t, releasesFrom(first), skips, test)
+}
+
+// forEachWriterUntil is like forEachWriter, for data that the releases from the version end on no
+// longer write.
+func forEachWriterUntil(t *testing.T, first, end string, skips stores.Skips, test func(t *testing.T, old *version, store *stores.Store)) {
+	writers := releasesFrom(first)
+	forWriters(t, writers[:len(writers)-len(releasesFrom(end))], skips, test)
+}
+
+func forWriters(t *testing.T, writers []*version, skips stores.Skips, test func(t *testing.T, old *version, store *stores.Store)) {
+	for _, old := range writers {
 		// A release that -run excludes is not built.
 		t.Run(old.name, func(t *testing.T) {
 			if *onlyLatest && old != latest {
