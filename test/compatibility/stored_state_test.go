@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/testutil/stores"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
@@ -86,6 +87,58 @@ func TestStoredStateOfRunAndEscapedKey(t *testing.T) {
 		wantRecovered(t, after, other, escaped)
 		after.must(t, http.StatusNoContent, "DELETE", fmt.Sprintf("%s&done=true&fencing_token=%d", run, running.FencingToken))
 		verify.Equal(t, "code", other.must(t, http.StatusConflict, "POST", run).Code, "done")
+	})
+}
+
+// The restart guard limits the validity of a lock with a longer TTL. The state directory has that
+// validity in confirmed_until, beside the end of the TTL.
+func TestStoredStateOfLongTTL(t *testing.T) {
+	forEachWriter(t, "0.10.0", onlyRedis, func(t *testing.T, old *version, store *stores.Store) {
+		const lock, period = "/locks/long", time.Minute
+		before := serveWithGuard(t, old, store, "REDIS_RESTART_GUARD="+period.String(), "HOLDER=shop/pod", "STATE_DIR="+t.TempDir())
+		grant := before.acquire(t, lock+"?ttl=1h")
+		before.Kill()
+		killed := clock.BootTime()
+		time.Sleep(time.Second) // a validity that counted from the recovery would end this much later
+
+		// While the store is unreachable, nothing can extend the recovered validity.
+		for _, server := range store.Redis {
+			server.Stop()
+		}
+		after := current.start(t, before.settings...)
+		recovered := after.must(t, http.StatusOK, "GET", lock)
+		if got, want := recovered.ValidUntil().Sub(killed), grant.ValidUntil().Sub(grant.SentAt); got > want {
+			t.Errorf("the recovered lock is valid until %v after the crash, want at most %v", got, want)
+		}
+
+		for _, server := range store.Redis {
+			server.Cont()
+		}
+		var confirmed response
+		verify.Eventually(t, "the recovered lock is confirmed", func() bool {
+			confirmed = after.must(t, http.StatusOK, "GET", lock)
+			return confirmed.ValidUntilMS > recovered.ValidUntilMS
+		})
+		if got := confirmed.ValidFor(); got > period {
+			t.Errorf("validity after a confirmation = %v, want at most %v", got, period)
+		}
+		wantRecovered(t, after, latest.serve(t, store.Settings()...), grant)
+	})
+}
+
+// The store may have forgotten the lock and granted it again, although its TTL has not ended.
+func TestStoredStateOfLongTTLWhoseValidityHasEnded(t *testing.T) {
+	forEachWriter(t, "0.10.0", onlyRedis, func(t *testing.T, old *version, store *stores.Store) {
+		const lock, period = "/locks/long", 6 * time.Second
+		before := serveWithGuard(t, old, store, "REDIS_RESTART_GUARD="+period.String(), "HOLDER=shop/pod", "STATE_DIR="+t.TempDir())
+		grant := before.acquire(t, lock+"?ttl=1h")
+		before.Kill()
+		time.Sleep(period)
+
+		got := current.serve(t, before.settings...).must(t, http.StatusGone, "GET", lock)
+		if got.Cause != "expired" || got.FencingToken != grant.FencingToken {
+			t.Errorf("GET %s = %s, want cause expired and fencing token %d", lock, got.Body, grant.FencingToken)
+		}
 	})
 }
 
