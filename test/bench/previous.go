@@ -27,9 +27,9 @@ func (r *runner) startPrevious(b backend, sidecars int) *version {
 	return &version{name: release.Version, sidecars: r.startVersion(must(release.Build()), sidecars, "", b.settings...), storeCPU: b.cpuSeconds}
 }
 
-// previousOnRedis gives each version a server, because 0.9.13 would adopt the other's restart guard.
+// previousOnRedis gives each version a server, so that neither works with the other's restart guard keys.
 func previousOnRedis(r *runner) []result {
-	previous := r.startPrevious(r.redisBackend([]*process{r.startNewRedis()}), 1)
+	previous := r.startPrevious(startRedisBackend(r), 1)
 	current := r.startCurrent(startRedisBackend(r), 1)
 
 	r.measureVersions(unlimited, current, previous)

@@ -43,7 +43,7 @@ func releaseOnExitCost(r *runner) []result {
 	release := sidecartest.LatestRelease()
 	watching := r.startSidecars(1, store.addr, releaseOnExit)[0]
 	plain := r.startSidecars(1, store.addr)[0]
-	previous := r.startVersion(must(release.Build()), 1, r.startNewRedis().addr)[0] // it would adopt the restart guard
+	previous := r.startVersion(must(release.Build()), 1, r.startRedis().addr)[0] // with restart guard keys of its own
 
 	container := r.startContainer(watching, "true")
 	defer container.Wait()
