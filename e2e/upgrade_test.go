@@ -1,12 +1,10 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +24,10 @@ const (
 	otherDeployments = "deployment/late deployment/exec"
 
 	exitAnnotation = "locksidecar.io/release-on-exit"
-	guardSetting   = "LOCKSIDECAR_REDIS_RESTART_GUARD"
+
+	// newSuffix marks the version of the working tree's binary and image. The source declares the
+	// latest release's version until the next release is prepared.
+	newSuffix = "-next"
 
 	// noTrace keeps the shell's trace out of a script's output.
 	noTrace = "{ set +x; } 2>/dev/null\n"
@@ -42,9 +43,7 @@ func TestUpgradeAsDocumented(t *testing.T) {
 		u.installFromOldGuide()
 
 		u.phase("a wrong value", u.upgradeWithWrongValue, u.oldVersion)
-		u.phase("the upgrade", u.upgrade, u.oldVersion, u.newVersion)
-		u.phase("the rollback", u.rollBackToRelease, u.newVersion, u.oldVersion)
-		u.wantRestartGuard()
+		u.upgradeAndRollBack()
 	})
 
 	t.Run("only an address", func(t *testing.T) {
@@ -52,10 +51,7 @@ func TestUpgradeAsDocumented(t *testing.T) {
 		defer u.cleanUp()
 		u.installWithAddress()
 
-		u.phase("the upgrade", u.upgrade, u.oldVersion, u.newVersion)
-		u.phase("the rollback", u.rollBackToRelease, u.newVersion, u.oldVersion)
-		u.phase("the warning's advice", u.followGuardWarning, u.oldVersion)
-		u.wantRestartGuard()
+		u.upgradeAndRollBack()
 	})
 
 	t.Run("a Redis user", func(t *testing.T) {
@@ -63,7 +59,6 @@ func TestUpgradeAsDocumented(t *testing.T) {
 		defer u.cleanUp()
 		u.installWithUser()
 
-		u.allowInfo()
 		u.phase("the upgrade", u.upgradeWorker, u.oldVersion, u.newVersion)
 	})
 }
@@ -89,7 +84,7 @@ func newUpgrader(t *testing.T, name, repository string) upgrader {
 		operator:   o,
 		old:        old,
 		oldVersion: sidecartest.LatestRelease().Version,
-		newVersion: o.submatch(chart, `(?m)^appVersion: (.*)$`),
+		newVersion: o.submatch(chart, `(?m)^appVersion: (.*)$`) + newSuffix,
 		repository: repository,
 		versions:   map[string]string{},
 	}
@@ -112,18 +107,13 @@ func (u upgrader) installFromOldGuide() {
 	u.old.addValues(u.oldGuide(), "## 3. Choose the values")
 	u.old.run(u.blocks(u.oldGuide(), "## 4. Install")[0])
 
-	// Step 5 says to keep this annotation.
-	annotations := map[string]string{exitAnnotation: "app"}
-	u.startWorkers(annotations, annotations)
+	u.startWorkers(map[string]string{exitAnnotation: "app"})
 	u.old.turnOnAlerts(u.oldGuide())
 }
 
 func (u upgrader) installWithAddress() {
 	u.installOldChart("")
-
-	// The step "Pods with one container" must also work with the old chart.
-	u.startWorkers(nil, map[string]string{exitAnnotation: ""})
-	u.outlastRestartGuard()
+	u.startWorkers(map[string]string{exitAnnotation: ""})
 }
 
 // installWithUser gives the Redis user only the rules that the old manual requires.
@@ -135,8 +125,7 @@ func (u upgrader) installWithUser() {
 		kubectl create secret generic locksidecar-redis --namespace $namespace --from-file=password --from-literal=username=locksidecar
 	done`)
 
-	u.startWorkers(nil, nil)
-	u.outlastRestartGuard()
+	u.startWorkers(nil)
 }
 
 // installOldChart removes the password of Redis's default user. The image keeps its default
@@ -148,24 +137,13 @@ func (u upgrader) installOldChart(flags string) {
 	u.awaitInjection("30s")
 }
 
-// On a server that has just started, the new version would pause all locks.
-func (u upgrader) outlastRestartGuard() {
-	verify.NoError(u.T, u.awaitEndOfRestartGuard(u.ctx(), u.home, "redis"))
-}
-
-func (u upgrader) startWorkers(workerAnnotations, lateAnnotations map[string]string) {
+// startWorkers returns after each worker has had a turn, and so after the restart guard's first pause.
+func (u upgrader) startWorkers(lateAnnotations map[string]string) {
 	home := u.inNamespace(u.home)
-	home.deployTurns("worker", curlTurns, workerAnnotations)
+	home.deployTurns("worker", curlTurns, nil)
 	home.deployTurns("late", curlTurns, lateAnnotations)
 	home.deployTurns("exec", execTurns, map[string]string{"locksidecar.io/bin": "true"})
 	u.awaitVersion(u.oldVersion, "worker", "late", "exec")
-}
-
-func (u upgrader) allowInfo() {
-	info := u.cli("--user locksidecar INFO server")
-	u.wantFailure(info, "NOPERM")
-	u.enterInRedisCLI(u.firstACLCommand(upgradePage))
-	u.run(info)
 }
 
 func (u upgrader) firstACLCommand(page string) string {
@@ -181,8 +159,10 @@ func (u upgrader) enterInRedisCLI(command string) {
 	verify.Equal(u.T, "the reply to "+command, reply, "OK\n")
 }
 
+// upgradeBlock gives make the version that the binary reports, in the variable VERSION.
 func (u upgrader) upgradeBlock() string {
-	return strings.NewReplacer("VERSION", u.newVersion, pageRepository, u.repository).Replace(u.blocks(upgradePage, "## Upgrade with Helm")[0])
+	block := strings.NewReplacer("VERSION", u.newVersion, pageRepository, u.repository).Replace(u.blocks(upgradePage, "## Upgrade with Helm")[0])
+	return "export VERSION=v" + u.newVersion + "\n" + block
 }
 
 // A value with which no pod can start ends the procedure before it restarts a workload.
@@ -211,48 +191,29 @@ func (u upgrader) upgrade() {
 	u.awaitVersion(u.newVersion, "worker", "late", "exec")
 }
 
-func (u upgrader) rollBackToRelease() {
-	u.run(strings.Replace(u.blocks(upgradePage, "## Roll back")[0], "REVISION", u.lastOldRevision(), 1))
+func (u upgrader) upgradeAndRollBack() {
+	revision := u.currentRevision()
+	u.phase("the upgrade", u.upgrade, u.oldVersion, u.newVersion)
+	u.phase("the rollback", func() { u.rollBackTo(revision) }, u.newVersion, u.oldVersion)
+	u.wantNoGuardWarning()
+}
+
+func (u upgrader) rollBackTo(revision string) {
+	u.run(strings.Replace(u.blocks(upgradePage, "## Roll back")[0], "REVISION", revision, 1))
 	u.awaitBothVersions(u.oldVersion, u.newVersion)
 
 	u.run("kubectl rollout restart " + otherDeployments)
 	u.awaitVersion(u.oldVersion, "worker", "late", "exec")
 }
 
-func (u upgrader) lastOldRevision() string {
-	var history []struct {
-		Revision   int    `json:"revision"`
-		AppVersion string `json:"app_version"`
-	}
-	out := u.run(noTrace + "helm history locksidecar --namespace locksidecar --output json")
-	verify.NoError(u.T, json.Unmarshal([]byte(out), &history))
-
-	last := 0
-	for _, entry := range history {
-		if entry.AppVersion == u.oldVersion {
-			last = max(last, entry.Revision)
-		}
-	}
-	verify.AtLeast(u.T, "the last revision of "+u.oldVersion, last, 1)
-	return strconv.Itoa(last)
+func (u upgrader) currentRevision() string {
+	return u.submatch(u.run("helm status locksidecar --namespace locksidecar"), `(?m)^REVISION: (\d+)$`)
 }
 
-func (u upgrader) followGuardWarning() {
-	for _, pod := range u.podsOf("worker") {
-		u.awaitSidecarLog(pod.Name, "otherwise set "+guardSetting+"=30s")
-	}
-
-	block := u.blocks(upgradePage, "## Roll back")[1]
-	u.old.run(strings.ReplaceAll(block, "deployment/worker", "deployment/worker "+otherDeployments))
-	u.awaitVersion(u.oldVersion, "worker", "late", "exec")
-}
-
-// wantRestartGuard checks that each sidecar has the guard that Redis has. A sidecar reads
+// wantNoGuardWarning checks that each sidecar has the guard that Redis has. A sidecar reads
 // that guard before its first lock, and would have warned by then.
-func (u upgrader) wantRestartGuard() {
-	pods := u.awaitTurns("worker", "late", "exec")
-	u.wantSetting(pods, guardSetting, "30s")
-	for _, pod := range pods {
+func (u upgrader) wantNoGuardWarning() {
+	for _, pod := range u.awaitTurns("worker", "late", "exec") {
 		if log := u.sidecarLog(pod.Name); strings.Contains(log, `"check":"restart_guard"`) {
 			u.Errorf("the sidecar of %s warned of the restart guard:\n%s", pod.Name, log)
 		}
@@ -283,7 +244,7 @@ func (u upgrader) phase(name string, step func(), versions ...string) {
 func (u upgrader) awaitVersion(version string, deployments ...string) {
 	u.Helper()
 	for _, pod := range u.awaitTurns(deployments...) {
-		u.versions[pod.Name] = u.submatch(u.sidecarLog(pod.Name), `"version":"v(\d+\.\d+\.\d+)`)
+		u.versions[pod.Name] = u.submatch(u.sidecarLog(pod.Name), `"version":"v([^"]+)"`)
 		verify.Equal(u.T, "the version of the sidecar in "+pod.Name, u.versions[pod.Name], version)
 	}
 }

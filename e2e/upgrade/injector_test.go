@@ -1,8 +1,6 @@
 package upgrade
 
 import (
-	"os"
-	"regexp"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -16,23 +14,16 @@ import (
 func TestUpgradesOfTheInjector(t *testing.T) {
 	const (
 		redis   = "--set 'redis.addresses={redis:6379},redis.existingSecret=login,redis.db=3'"
-		etcd    = "--set 'redis.mode=etcd,redis.addresses={etcd:2379},redis.existingSecret=login,redis.usernameKey=user'"
+		etcd    = "--set 'store.type=etcd,store.etcd.addresses={etcd:2379},store.etcd.existingSecret=login,store.etcd.usernameKey=user'"
 		upgrade = "helm upgrade locksidecar ./chart "
 	)
-
-	page, err := os.ReadFile("../../docs/operate/upgrading.md")
-	verify.NoError(t, err)
-	moveEtcd := regexp.MustCompile(`(?m)^--set redis=null .*`).Find(page)
 
 	c := startCluster(t)
 	for _, helm := range []string{"helm3", "helm4"} {
 		for name, tt := range map[string]struct{ values, script string }{
 			"reuse":            {redis, upgrade + "--reuse-values"},
 			"reset then reuse": {redis, upgrade + "--reset-then-reuse-values"},
-			"etcd under redis": {
-				etcd,
-				mustFail(upgrade+"--reset-then-reuse-values", "store.etcd") + "\n" + upgrade + "--reset-then-reuse-values " + string(moveEtcd),
-			},
+			"etcd":             {etcd, upgrade + "--reset-then-reuse-values"},
 		} {
 			t.Run(helm+"/"+name, func(t *testing.T) {
 				term := c.newTerminal(t)

@@ -48,12 +48,6 @@ func (term terminal) settings(pod corev1.PodTemplateSpec) map[string]string {
 			settings[variable.Name] = "<" + variable.ValueFrom.FieldRef.FieldPath + ">"
 		}
 	}
-
-	for name := range settings {
-		if strings.HasPrefix(name, "CHART_") { // the latest release's chart has these only for references
-			delete(settings, name)
-		}
-	}
 	return settings
 }
 

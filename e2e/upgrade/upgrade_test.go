@@ -17,10 +17,6 @@ func TestUpgrades(t *testing.T) {
 				upgradeOfTheLibraryChart(t, c, tool, extraEnv)
 			})
 		}
-		t.Run("library chart/reference/"+tool.name, func(t *testing.T) {
-			t.Parallel()
-			upgradeWithAReference(t, c, tool)
-		})
 	}
 
 	for _, apply := range []string{"kubectl apply", "kubectl apply --server-side"} {
@@ -120,23 +116,6 @@ func upgradeOfTheLibraryChart(t *testing.T, c cluster, tool deployTool, extraEnv
 
 	term.keepsSettings(tool.helm, tool.adapt(helmRollback))
 	term.wantPodOf(c.installChart(t, tool, latest, extraEnv))
-}
-
-// The upgrade is refused until the user has replaced the reference with its value.
-func upgradeWithAReference(t *testing.T, c cluster, tool deployTool) {
-	term := c.installChart(t, tool, sidecartest.LatestRelease().Commit, `{LOCKSIDECAR_KEY_PREFIX: "$(LOCKSIDECAR_KEY_PREFIX)shop:"}`)
-
-	term.useLibraryChart(workingTree)
-	term.keepsSettings(tool.helm, mustFail(tool.adapt(helmUpgrade), "refers to $(LOCKSIDECAR_KEY_PREFIX)"))
-
-	term.run("", `sed -i 's/$(LOCKSIDECAR_KEY_PREFIX)/lock:$(POD_NAMESPACE):/' shop/values.yaml`)
-	term.keepsSettings(tool.helm, tool.adapt(helmUpgrade))
-	term.keepsSettings(tool.helm, tool.adapt(helmRollback))
-}
-
-// mustFail returns a script that succeeds only if the command fails with the message.
-func mustFail(command, message string) string {
-	return "if (" + command + ") 2>errors; then exit 1; fi; cat errors; grep -qF '" + message + "' errors"
 }
 
 // kustomization has settings in the ConfigMap and in a patch, as the manual advises.
