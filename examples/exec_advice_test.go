@@ -191,3 +191,13 @@ func TestFailedDaemonCountsAsASuccess(t *testing.T) {
 	term.start(job).WantExit(0, "daemon fails")
 	term.start(job).WantExit(0, "skipped")
 }
+
+func TestOnlyTheCommandGetsARemovedGODEBUG(t *testing.T) {
+	t.Parallel()
+	line := findAll(t, "docs/compatibility.md", `(?m)^GODEBUG=.*`)[0][0]
+	term := newTerminal(t, sidecartest.Start(t))
+	term.saveProgram("report.sh", `echo "got $GODEBUG"; exit 3`)
+
+	term.start("export GODEBUG=tlskyber=0; "+line).WantExit(3, "got tlskyber=0")
+	term.sidecar.Must(404, "GET", "/locks/report", "")
+}

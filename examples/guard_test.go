@@ -44,7 +44,7 @@ func TestExamplesWaitForLongerThanTheRestartGuard(t *testing.T) {
 
 	// The pod on kind and the webhook have a running sidecar. redis-py's parameter is only translated.
 	notAJob := regexp.MustCompile(`kubectl exec -q b|create-invoice|blocking_timeout`)
-	files := append(pages(), jobsGuide, redisPage, redisAdministrationPage, upgradePage, productionPage, kindPage,
+	files := append(pages(), jobsGuide, redisPage, redisAdministrationPage, "docs/operate/upgrading.md", productionPage, kindPage,
 		"docs/commands.md", "docs/deploy/release-on-exit.md",
 		"clients/python/README.md", "examples/python/once.py", "examples/shell/bound.sh",
 		"examples/python/stock.py", "examples/python/worker.py", "examples/python/workers.py")

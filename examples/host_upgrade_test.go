@@ -67,9 +67,9 @@ func TestHostsOfTheLatestReleaseUpgradeAndRollBack(t *testing.T) {
 		setUp(step.host, step.binary, step.guide)
 		h.run("", ": >turns; "+on("host-a", "job & ")+on("host-b", "job & ")+"wait", 0)
 
-		// Both hosts must see the success. Each start is late, for which the versions have different exit codes.
+		// Both hosts must see the success. Each start is late.
 		for _, host := range []string{"host-a", "host-b"} {
-			verify.Contains(t, "a repeated start", h.run(host, on(host, "job || true"), 0), "skipped")
+			verify.Contains(t, "a repeated start", h.run(host, on(host, "job"), exitLateSkip), "skipped")
 			h.run(host, on(host, "monitor"), 0)
 		}
 		verify.Equal(t, "the turns", h.run("", "sort turns", 0), "host-a\nhost-b\n")

@@ -138,3 +138,19 @@ func TestAdviceToTakeTheDateFromTheTick(t *testing.T) {
 	job := start(t, sidecartest.Start(t), sidecartest.Binary(t), "exec", "--cron", cron, "billing", "--", "printenv", variable)
 	verify.Equal(t, "the job's output", job.WantExit(0).Stdout.String(), tick.Format(time.RFC3339)+"\n")
 }
+
+func TestSlidingWindowEndsAfterKeep(t *testing.T) {
+	t.Parallel()
+	line := findAll(t, "docs/running-once.md", `(?m)^locksidecar exec .*--keep 10m .*`)[0][0]
+	term := newTerminal(t, sidecartest.Start(t))
+	works := func(line string) bool {
+		return strings.Contains(term.start(line).WantExit(0).Stdout.String(), "working")
+	}
+
+	verify.Equal(t, "the first start works", works(line), true)
+	verify.Equal(t, "the second start works", works(line), false)
+
+	short := strings.NewReplacer("10m", "1s", " cache ", " other ").Replace(line)
+	verify.Equal(t, "the first start with a short window works", works(short), true)
+	verify.Eventually(t, "a later start works", func() bool { return works(short) })
+}

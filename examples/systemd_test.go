@@ -204,18 +204,18 @@ func TestSystemdUnitUpgradeAndRollback(t *testing.T) {
 	h.enableUnit()
 	h.run("curl -fsS -X POST localhost:5625/locks/report", 0)
 
-	const oldJob = "set -a; . /etc/locksidecar.env; locksidecar exec --direct --nonblock "
-	replaceUnit := findAll(t, upgradePage, `(?s)sudo cp examples/systemd.*?restart locksidecar\n`)[0][0]
-	for _, stage := range []struct{ binary, source, commands, job string }{
-		{sidecartest.Binary(t), sidecartest.Root, "systemctl restart locksidecar", oldJob},
-		{sidecartest.Binary(t), sidecartest.Root, replaceUnit, tryJob},
-		{sidecartest.Binary(t), release.SourceDir(), replaceUnit, oldJob},
-		{previous, release.SourceDir(), "systemctl restart locksidecar", oldJob},
+	const restart = "systemctl restart locksidecar"
+	const replaceUnit = "cp " + unitFile + " /etc/systemd/system/; systemctl daemon-reload; " + restart
+	for _, stage := range []struct{ binary, source, commands string }{
+		{sidecartest.Binary(t), sidecartest.Root, restart},
+		{sidecartest.Binary(t), sidecartest.Root, replaceUnit},
+		{sidecartest.Binary(t), release.SourceDir(), replaceUnit},
+		{previous, release.SourceDir(), restart},
 	} {
 		h.installRelease(stage.binary, stage.source)
 		h.run("systemctl reset-failed\n"+stage.commands, 0) // systemd limits the rate of starts
 		h.run("curl -fsS localhost:5625/locks/report", 0)
-		h.run(stage.job+"report -- true", 75)
-		h.run(stage.job+"other -- true", 0)
+		h.run(tryJob+"report -- true", 75)
+		h.run(tryJob+"other -- true", 0)
 	}
 }
