@@ -42,7 +42,7 @@ func TestAtMostOnceChecksEveryKindOfRedis(t *testing.T) {
 	for name, start := range map[string]func(*testing.T) (env []string, lossy *redistest.Server){
 		"Sentinel": func(t *testing.T) ([]string, *redistest.Server) {
 			s := redistest.SentinelConfig{Config: durable}.StartSentinel(t)
-			return []string{"REDIS_MODE=sentinel", "SENTINEL_MASTER=mymaster", "REDIS_ADDRS=" + strings.Join(s.Addrs(), ",")}, s.Master()
+			return []string{"REDIS_MODE=sentinel", "REDIS_MIN_REPLICAS=1", "SENTINEL_MASTER=mymaster", "REDIS_ADDRS=" + strings.Join(s.Addrs(), ",")}, s.Master()
 		},
 		"Cluster": func(t *testing.T) ([]string, *redistest.Server) {
 			c := redistest.ClusterConfig{Config: durable, Replicas: -1}.StartCluster(t)
@@ -63,6 +63,27 @@ func TestAtMostOnceChecksEveryKindOfRedis(t *testing.T) {
 			wantAttemptRefused(t, c)
 
 			c.env = append(c.env, "ACCEPTED_CHECKS=persistence")
+			c.want(0, attemptLine, "it_has_run")
+		})
+	}
+}
+
+func TestAtMostOnceRefusesARedisThatEvictsOrFailsOver(t *testing.T) {
+	t.Parallel()
+	durable := redistest.Config{Directives: []string{"appendonly yes"}}
+	for check, start := range map[string]func(*testing.T) *redistest.Server{
+		"eviction": func(t *testing.T) *redistest.Server {
+			return redistest.Start(t, "appendonly yes", "maxmemory-policy volatile-lru")
+		},
+		"replicas": func(t *testing.T) *redistest.Server { return durable.StartReplicated(t, 1).Servers[0] },
+	} {
+		t.Run(check, func(t *testing.T) {
+			t.Parallel()
+			c := commander{t, []string{"REDIS_ADDRS=" + start(t).Addr()}, []string{"exec", "--direct"}}
+			p := c.want(exitUnavailable, attemptLine, check+" to LOCKSIDECAR_ACCEPTED_CHECKS")
+			verify.Equal(t, "the command's output", p.Stdout.String(), "")
+
+			c.env = append(c.env, "ACCEPTED_CHECKS="+check)
 			c.want(0, attemptLine, "it_has_run")
 		})
 	}

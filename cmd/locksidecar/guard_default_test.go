@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
@@ -80,25 +80,55 @@ func TestExecWithALongKillAfterRunsUnderTheRestartGuard(t *testing.T) {
 	exec := p.cli().start("exec", "--ttl", "5m", "--kill-after", "1m", "k", "--", "sh", "-c", "echo started; exec sleep 600")
 	exec.Await("started")
 	p.awaitRenewals("k", 2)
+	p.awaitGrant("unbound?ttl=5m")
 
 	r.Stop()
 	defer r.Cont()
-	exec.Await("the lock was not renewed in time")
+	exec.Await("the lock was not renewed in time (the restart guard limits each validity to 6s")
+	exec.Await("LOCKSIDECAR_DEFAULT_TTL")
+	p.Await(`"cause":"expired","detail":"the restart guard limits each validity to 6s`)
+	verify.Contains(t, "the 410", p.await(410, "lost", "GET unbound").Body, "LOCKSIDECAR_REDIS_RESTART_GUARD")
 }
 
-func TestEvictionIsReportedWithoutAnEnd(t *testing.T) {
-	t.Parallel()
-	r := redistest.Start(t, "maxmemory-policy volatile-lru")
-	g := guardedStore{t, []*redistest.Server{r}, []string{"REDIS_MODE=single", "REDIS_ADDRS=" + r.Addr()}}
-	p := g.startWithDefaultGuard()
-	accepting := g.startWithDefaultGuard("ACCEPTED_CHECKS=eviction")
-	p.awaitGrant("k")
+func TestFullCachePausesOnlyTheEvictedLock(t *testing.T) {
+	onEachGuardedStore(t, func(t *testing.T, g guardedStore) {
+		g.do("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+		holder := g.startWithDefaultGuard()
+		rival := g.startWithDefaultGuard()
+		holder.awaitGrant("k")
 
+		// With Redlock, the last server may get the lock after the response.
+		for _, master := range g.masters {
+			verify.Eventually(t, "the server has the lock", func() bool { return len(master.Keys("lock:k")) == 1 })
+		}
+		for _, master := range g.masters {
+			evictAll(t, master)
+		}
+		verify.Contains(t, "the 503", rival.want(503, "store_recovering", "POST k").Body, "other locks are not affected")
+		rival.want(201, "held", "POST other")
+		rival.want(200, "", "GET /readyz")
+	})
+}
+
+func evictAll(t *testing.T, r *redistest.Server) {
+	t.Helper()
 	r.Do("CONFIG", "SET", "maxmemory", 1)
 	verify.Eventually(t, "the lock is evicted", func() bool { return len(r.Keys("lock:k")) == 0 })
 	r.Do("CONFIG", "SET", "maxmemory", 0)
+}
 
-	direct := commander{t: t, env: append(g.env, sidecartest.DefaultGuard)}
+func TestEvictionOnClusterIsReportedWithoutAnEnd(t *testing.T) {
+	t.Parallel()
+	r := redistest.StartSingleNodeCluster(t)
+	r.Do("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+	env := []string{"REDIS_MODE=cluster", "REDIS_ADDRS=" + r.Addr(), sidecartest.DefaultGuard}
+	p := startPod(t, env...)
+	p.awaitRefusal("k", "store_recovering")
+	r.AgeGuard(time.Hour)
+	p.awaitGrant("k")
+	evictAll(t, r)
+
+	direct := commander{t: t, env: env}
 	for place, text := range map[string]string{
 		"the 503":           p.want(503, "store_recovering", "POST other").Body,
 		"the end of a wait": p.want(503, "store_recovering", "POST other?wait=100ms").Body,
@@ -108,13 +138,40 @@ func TestEvictionIsReportedWithoutAnEnd(t *testing.T) {
 		"status":            direct.want(exitNotAcquired, "status --direct k").Stdout.String(),
 		"exec":              direct.want(exitUnavailable, "exec --direct -n k -- true").Stderr.String(),
 	} {
-		verify.Contains(t, place, text, "a server that evicts nothing")
-		verify.Contains(t, place, text, "LOCKSIDECAR_ACCEPTED_CHECKS=eviction")
-		if strings.Contains(text, "by itself") || strings.Contains(text, "active for another") {
-			t.Errorf("%s = %q, want no promise that the pause ends", place, text)
+		for _, words := range []string{"all new locks of that master", "a server that evicts nothing", "LOCKSIDECAR_ACCEPTED_CHECKS=eviction", "at the earliest"} {
+			verify.Contains(t, place, text, words)
 		}
 	}
-	accepting.want(201, "held", "POST other")
+	startPod(t, append(env, "ACCEPTED_CHECKS=eviction")...).awaitGrant("other")
+}
+
+func TestPauseAfterAFlushExplainsItself(t *testing.T) {
+	onEachGuardedStore(t, func(t *testing.T, g guardedStore) {
+		p := g.startWithDefaultGuard()
+		g.do("FLUSHDB")
+
+		refused := p.want(503, "store_recovering", "POST k")
+		seconds, _ := strconv.Atoi(refused.Header.Get("Retry-After"))
+		if left := time.Duration(seconds) * time.Second; left < 10*time.Second || left > g.defaultPeriod() {
+			t.Errorf("Retry-After = %v, want about %v", left, g.defaultPeriod())
+		}
+
+		direct := commander{t: t, env: append(g.env, sidecartest.DefaultGuard)}
+		for place, text := range map[string]string{
+			"the 503":       refused.Body,
+			"/readyz":       p.await(503, "", "GET /readyz").Body,
+			"the log":       p.Await("FLUSHDB"),
+			"exec":          p.cli().want(exitUnavailable, "exec -n k -- true").Stderr.String(),
+			"exec --direct": direct.want(exitUnavailable, "exec --direct -n k -- true").Stderr.String(),
+		} {
+			for _, words := range []string{"ends by itself in ", "LOCKSIDECAR_REDIS_DB", "LOCKSIDECAR_REDIS_RESTART_GUARD=0s"} {
+				verify.Contains(t, place, text, words)
+			}
+		}
+		if metrics := p.request("GET /metrics").Body; strings.Contains(metrics, "\nlocksidecar_store_pause_left_seconds 0\n") {
+			t.Error("locksidecar_store_pause_left_seconds = 0, want the remaining time")
+		}
+	})
 }
 
 func TestWaitOutlastsThePauseUnlessMaxIsGiven(t *testing.T) {
@@ -122,12 +179,12 @@ func TestWaitOutlastsThePauseUnlessMaxIsGiven(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--max=0"}} {
 		var checks atomic.Int32
 		sidecar := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			state := "ok"
+			status := `{"store":"ok"}`
 			if checks.Add(1) <= 2 {
-				state = "the store cannot grant locks: recovering; " + store.RestartGuardPause
+				status = `{"store":"any text","pause_left_ms":60000}`
 			}
 			w.Header().Set("Content-Type", "application/json")
-			fmt.Fprintf(w, `{"store":%q}`, state)
+			fmt.Fprint(w, status)
 		}))
 		defer sidecar.Close()
 

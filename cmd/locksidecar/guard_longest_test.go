@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -79,16 +80,17 @@ func (g guardedStore) awaitPeriod(period time.Duration) {
 }
 
 // awaitProbe waits until a sidecar with an adopted guard has probed each master since its restart,
-// which takes up to 2 s. The sidecar's scripts then get the new run ID after the period.
+// which takes up to 2 s. The sidecar's scripts then get the new run ID, and no time of the previous server.
 func (g guardedStore) awaitProbe(p pod) {
 	g.t.Helper()
 	for _, master := range g.masters {
 		master.Do("CONFIG", "SET", "slowlog-log-slower-than", "0")
 		marker, _ := master.Get("lock:#guard")
 		fields := strings.Fields(marker)
+		caller := regexp.MustCompile(fields[1] + ` \d+  ` + fields[0])
 		verify.Eventually(g.t, "the sidecar sends the new run ID", func() bool {
 			p.request("POST /locks/probe")
-			return strings.Contains(fmt.Sprint(master.Do("SLOWLOG", "GET", "128")), fields[1]+" "+fields[0])
+			return caller.MatchString(fmt.Sprint(master.Do("SLOWLOG", "GET", "128")))
 		})
 	}
 }
@@ -137,6 +139,7 @@ func TestShorterRestartGuardObeysTheLongerOneAfterADataLoss(t *testing.T) {
 		defer raised.Signal(syscall.SIGCONT)
 		g.restart()
 		g.awaitPeriod(2 * time.Hour)
+		g.awaitProbe(old)
 		g.elapse(time.Hour)
 		old.await(503, "store_recovering", "POST long")
 		g.elapse(time.Hour)
@@ -175,8 +178,8 @@ func TestRestartGuardIsRolledBackAndShortened(t *testing.T) {
 		// Only the first sidecar sees this value, which it replaces.
 		g.do("SET", "lock:#guard", "off")
 		for _, p := range []pod{a, b} {
-			p.want(503, "store_recovering", "POST paused")
 			p.Await("the restart guard was shortened")
+			p.want(503, "store_recovering", "POST paused")
 		}
 		a.want(200, "held", "GET k")
 

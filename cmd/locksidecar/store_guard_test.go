@@ -95,7 +95,7 @@ func TestTextsOfTheRestartGuardNameItsCauses(t *testing.T) {
 
 			for _, flags := range []string{"-n", "--wait 1s", "--id 1 -n"} {
 				text := c.want(exitUnavailable, "exec --direct "+flags+" k -- true").Stderr.String()
-				if strings.Count(text, "failed over") != 1 || !strings.Contains(text, "active for another") {
+				if strings.Count(text, "failed over") != 1 || !strings.Contains(text, "ends by itself in ") {
 					t.Errorf("exec --direct %s printed %q, want the causes once, and the remaining time", flags, text)
 				}
 			}

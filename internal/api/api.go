@@ -4,12 +4,10 @@ package api
 
 import (
 	"cmp"
-	"errors"
 	"strings"
 	"time"
 	"unicode"
 
-	"github.com/locksidecar/locksidecar/internal/base/duration"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -161,7 +159,12 @@ type Transaction struct {
 type Refusal struct {
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
+
+	PauseLeftMS int64 `json:"pause_left_ms,omitempty"` // only for store_recovering
 }
+
+// PauseLeftMS returns the field pause_left_ms. It is rounded up, and never 0.
+func PauseLeftMS(pause store.RestartGuardError) int64 { return pause.Left().Milliseconds() + 1 }
 
 // Holder is the public information about a lock's holder.
 type Holder struct {
@@ -176,7 +179,8 @@ type Holder struct {
 func NewLockInfo(key store.Key, stored store.LockInfo) *LockInfo {
 	// A client may still hold a lock that the store has lost.
 	if store.IsRecovering(stored.Refusal) {
-		refusal := &Refusal{Code: "store_recovering", Detail: DescribeRestartGuard(stored.Refusal)}
+		pause, _ := store.PauseOf(stored.Refusal)
+		refusal := &Refusal{Code: "store_recovering", Detail: pause.Error(), PauseLeftMS: PauseLeftMS(pause)}
 		return &LockInfo{State: store.LockUnknown, Refusal: refusal}
 	}
 
@@ -197,18 +201,6 @@ func NewLockInfo(key store.Key, stored store.LockInfo) *LockInfo {
 		info.Transaction = &Transaction{PID: stored.SessionPID}
 	}
 	return info
-}
-
-// DescribeRestartGuard explains an error for which [store.IsRecovering] is true. Only a
-// [store.RestartGuardError] has a known end.
-func DescribeRestartGuard(err error) string {
-	if public, ok := errors.AsType[store.PublicError](err); ok && store.HasAdvice(err) {
-		return public.PublicMessage()
-	}
-	if guard, ok := errors.AsType[store.RestartGuardError](err); ok {
-		return store.RestartGuardPause + " in " + duration.Format(guard.Left)
-	}
-	return store.RestartGuardPause
 }
 
 // Printable replaces control characters, which a terminal would interpret. Text from

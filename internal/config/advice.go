@@ -22,8 +22,6 @@ func (s Settings) Advise(description string, reason store.Reason) string {
 		text = "check that " + st.advice(s).address
 	case store.ReasonAuthFailed:
 		text = "check " + st.advice(s).credentials
-	case store.ReasonRecovering:
-		text = store.RestartGuardPause
 	default:
 		return description
 	}

@@ -5,12 +5,22 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
-// No advice enables the append-only file on the present server, because that can erase its data.
-const noAppendOnlyFile = "--at-most-once needs a Redis with an append-only file, because a restart would forget that the run has started; " +
-	"move the locks to a server that has one or to another store (first read docs/deploy/stores/redis.md#a-server-that-is-already-in-use), " +
-	"or accept the risk by adding persistence to LOCKSIDECAR_ACCEPTED_CHECKS"
+const serverInUse = "(first read docs/deploy/stores/redis.md#a-server-that-is-already-in-use)"
+
+// recordRisks says for each check why it refuses a run. No advice enables the append-only file on
+// the present server, because that can erase its data.
+var recordRisks = map[string]string{
+	diagnosis.CheckPersistence: "a Redis with an append-only file, because a restart would forget that the run has started; " +
+		"move the locks to a server that has one or to another store " + serverInUse,
+	diagnosis.CheckEviction: "a Redis with maxmemory-policy noeviction, because an eviction would forget that the run has started; " +
+		"move the locks to such a server or to another store " + serverInUse,
+	diagnosis.CheckReplicas: "a store that waits for its replicas, because a failover could forget that the run has started; " +
+		"set LOCKSIDECAR_REDIS_MIN_REPLICAS on Redis (first read docs/deploy/stores/redis.md#replica-acknowledgement) " +
+		"or synchronous_standby_names on PostgreSQL (first read docs/deploy/stores/postgres.md#restart-guard)",
+}
 
 // isAtMostOnce reports whether the requested lock is to become a done record before its work
 // starts. Every version of exec says so in the note. A schedule's attempts do not use this route.
@@ -22,8 +32,8 @@ func isAtMostOnce(request locker.Request) bool {
 // checkAtMostOnce releases the new grant of such a run and returns why, unless the store would keep
 // its record. It follows the acquisition, so that a run that is already done is still skipped.
 func (h *handler) checkAtMostOnce(ctx context.Context, grant locker.Status) error {
-	forgets, err := h.ForgetsRecords(ctx)
-	if err == nil && !forgets {
+	check, err := h.RecordRisk(ctx)
+	if err == nil && check == "" {
 		return nil
 	}
 
@@ -34,5 +44,5 @@ func (h *handler) checkAtMostOnce(ctx context.Context, grant locker.Status) erro
 	case err != nil:
 		return err
 	}
-	return rejectf("unsupported", noAppendOnlyFile)
+	return rejectf("unsupported", "--at-most-once needs %s, or accept the risk by adding %s to LOCKSIDECAR_ACCEPTED_CHECKS", recordRisks[check], check)
 }

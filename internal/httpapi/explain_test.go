@@ -10,6 +10,7 @@ import (
 
 	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 func TestViewsNameTheHoldersProcess(t *testing.T) {
@@ -65,16 +66,20 @@ type fixedState struct {
 
 func (f fixedState) Inspect(context.Context, store.Key) (store.LockInfo, error) { return f.info, f.err }
 
+func pauseFor(left time.Duration) error {
+	return &store.Error{Reason: store.ReasonRecovering, Certain: true, Err: store.RestartGuardError{Ends: time.Now().Add(left), Cause: "the cause"}}
+}
+
 func TestRefusalsAreNotCalledFree(t *testing.T) {
 	refusing := func(err error) store.LockInfo { return store.LockInfo{State: store.LockFree, Refusal: err} }
-	guard := &store.Error{Reason: store.ReasonRecovering, Err: store.RestartGuardError{Left: 5 * time.Second}}
+	guard := pauseFor(5 * time.Second)
 	full := &store.Error{Reason: store.ReasonWriteRefused, Err: errors.New("private detail")}
 
 	for name, test := range map[string]struct {
 		stored      fixedState
 		state, want string
 	}{
-		"restart guard": {fixedState{info: refusing(guard)}, "unknown", "5s"},
+		"restart guard": {fixedState{info: refusing(guard)}, "unknown", `"refusal":{"code":"store_recovering"`},
 		"full store":    {fixedState{info: refusing(full)}, "unknown", `"refusal":{"code":"store_write_refused"`},
 		"failed read":   {fixedState{err: &store.Error{Reason: store.ReasonTimeout}}, "unknown", `"refusal":{"code":"store_unavailable"`},
 		"not a lock":    {fixedState{info: store.LockInfo{State: store.LockUnknown}}, "unknown", `"refusal":{"code":"key_conflict"`},
@@ -92,8 +97,28 @@ func TestRefusalsAreNotCalledFree(t *testing.T) {
 	}
 }
 
+func TestPauseGivesTheTimeThatRemainsAtTheResponse(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
+		err := pauseFor(time.Minute)
+		time.Sleep(37500 * ms)
+
+		w := httptest.NewRecorder()
+		local.writeProblem(w, newRequest("POST /locks/k"), err)
+		wantHeader(t, w.Header(), "Retry-After", "23")
+		verify.Contains(t, "the 503", w.Body.String(), `ends by itself in 23s; the cause`)
+		verify.Contains(t, "the 503", w.Body.String(), `"pause_left_ms":22501`)
+
+		local.Locks = fixedState{Locks: local.Locks, info: store.LockInfo{State: store.LockFree, Refusal: err}}
+		expect(t, local, "GET /locks/k", 404, `in 23s; the cause","pause_left_ms":22501`)
+
+		pause, _ := store.PauseOf(err)
+		local.Health = func(context.Context) Health { return Health{Problem: "paused", Pause: &pause} }
+		expect(t, local, "GET /", 200, `"store":"paused","pause_left_ms":22501`, "Accept", "application/json")
+	})
+}
+
 func TestHoldersSayWhyAKeyWithoutOneIsUnavailable(t *testing.T) {
-	guard := &store.Error{Reason: store.ReasonRecovering, Err: store.RestartGuardError{Left: 5 * time.Second}}
+	guard := pauseFor(5 * time.Second)
 	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
 		locks := local.Locks
 		for rest, info := range map[string]store.LockInfo{

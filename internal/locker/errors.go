@@ -117,13 +117,21 @@ type LostError struct {
 	Cause  Cause
 	LostAt time.Time
 	Broken bool // CauseTaken stands for CauseBroken
+
+	// MaxValidity is the restart guard's period, if that has ended the lock before its TTL.
+	MaxValidity time.Duration
 }
 
-func newLostError(fence store.Fence, cause Cause, at time.Time) *LostError {
-	if cause == CauseBroken {
-		return &LostError{Fence: fence, Cause: CauseTaken, LostAt: at, Broken: true}
+func newLostError(grant *Grant, cause Cause, at time.Time) *LostError {
+	lost := &LostError{Fence: grant.Fence, Cause: cause, LostAt: at}
+	switch cause {
+	case CauseBroken:
+		lost.Cause = CauseTaken
+		lost.Broken = true
+	case CauseExpired:
+		lost.MaxValidity = grant.MaxValidity
 	}
-	return &LostError{Fence: fence, Cause: cause, LostAt: at}
+	return lost
 }
 
 // reportedCause returns the cause for the log and the metrics.

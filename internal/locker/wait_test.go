@@ -143,6 +143,34 @@ func TestWaiterWaitsForARecoveringStore(t *testing.T) {
 	})
 }
 
+func pauseFor(length time.Duration) storetest.Fault {
+	return storetest.Fail(&store.Error{Reason: store.ReasonRecovering, Certain: true, Err: store.RestartGuardError{Ends: time.Now().Add(length)}})
+}
+
+func TestWaiterSendsNothingUntilThePauseEnds(t *testing.T) {
+	simulate(t, func(e *env, s, _ *sidecar) {
+		s.link.Inject(pauseFor(time.Minute), "acquire")
+		waiter := s.startAcquire("k", wait(time.Hour))
+		e.advance(59 * time.Second)
+		wantEqual(e, "requests during the pause", s.link.Count("acquire"), 1)
+
+		s.link.Heal()
+		waiter.wantGrantedWithin(time.Second)
+	})
+}
+
+func TestRevalidationEndsTheWaitForAPause(t *testing.T) {
+	simulate(t, func(e *env, s, _ *sidecar) {
+		s.link.Inject(pauseFor(time.Hour), "acquire")
+		waiter := s.startAcquire("k", wait(time.Hour))
+		e.advance(time.Second)
+
+		s.link.Heal()
+		s.Revalidate("the pause was shortened")
+		waiter.wantGrantedWithin(time.Millisecond)
+	})
+}
+
 func TestLocalHandOverNeedsNoAcquireRequest(t *testing.T) {
 	simulate(t, func(e *env, s, _ *sidecar) {
 		s.acquire("k")

@@ -2,15 +2,11 @@ package sidecar
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
-	"github.com/locksidecar/locksidecar/internal/api"
-	"github.com/locksidecar/locksidecar/internal/base/duration"
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
@@ -55,10 +51,6 @@ const maxHiddenErrors = 5
 type hiddenErrors struct {
 	mu     sync.Mutex
 	causes []string
-
-	// guardEnds replaces the restart guard's errors. Each has another remaining time, and
-	// repeats the explanation that the command's own error gives.
-	guardEnds time.Time
 }
 
 func (h *hiddenErrors) Enabled(_ context.Context, level slog.Level) bool {
@@ -69,32 +61,12 @@ func (h *hiddenErrors) WithGroup(string) slog.Handler      { return h }
 
 func (h *hiddenErrors) Handle(_ context.Context, record slog.Record) error {
 	for attr := range record.Attrs {
-		if attr.Key != "err" {
-			continue
-		}
-
-		err, _ := attr.Value.Any().(error)
-		guard, ends := errors.AsType[store.RestartGuardError](err)
-		switch {
-		case !store.IsRecovering(err):
+		// A pause is omitted, because the command's own error explains it.
+		if err, _ := attr.Value.Any().(error); attr.Key == "err" && !store.IsRecovering(err) {
 			h.add(attr.Value.String())
-		case ends && !store.HasAdvice(err):
-			h.extendGuard(record.Time.Add(guard.Left))
-		default:
-			h.add(api.DescribeRestartGuard(err)) // as in the command's own error, which then does not repeat it
 		}
 	}
 	return nil
-}
-
-// extendGuard keeps the latest end, because each server of Redlock has its own.
-func (h *hiddenErrors) extendGuard(ends time.Time) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-
-	if ends.After(h.guardEnds) {
-		h.guardEnds = ends
-	}
 }
 
 // add records a cause, unless it contains or is part of an earlier one.
@@ -111,10 +83,5 @@ func (h *hiddenErrors) add(cause string) {
 func (h *hiddenErrors) list() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-
-	causes := slices.Clone(h.causes)
-	if left := time.Until(h.guardEnds); left > 0 {
-		causes = append(causes, "the restart guard is active for another "+duration.Format(left))
-	}
-	return causes
+	return slices.Clone(h.causes)
 }

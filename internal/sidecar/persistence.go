@@ -7,13 +7,15 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
-// forgetsRecords reports whether the store is a Redis without an append-only file, unless the
-// operator has accepted that. On PostgreSQL the check concerns fsync, which no ordinary restart needs.
-func (s *sidecar) forgetsRecords(ctx context.Context) (bool, error) {
+// recordRisk returns a failed check because of which a restart, an eviction or a failover can lose
+// a done record, or "". On PostgreSQL, persistence concerns fsync, which no ordinary restart needs.
+func (s *sidecar) recordRisk(ctx context.Context) (string, error) {
 	switch s.settings.StoreKind {
 	case config.KindSingle, config.KindSentinel, config.KindCluster, config.KindRedlock:
-		return s.store.Fails(ctx, diagnosis.CheckPersistence)
+		return s.store.FirstFailed(ctx, diagnosis.CheckPersistence, diagnosis.CheckEviction, diagnosis.CheckReplicas)
+	case config.KindPostgres:
+		return s.store.FirstFailed(ctx, diagnosis.CheckReplicas)
 	default:
-		return false, nil
+		return "", nil
 	}
 }

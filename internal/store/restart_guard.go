@@ -1,7 +1,7 @@
 package store
 
 import (
-	"fmt"
+	"errors"
 	"time"
 )
 
@@ -21,13 +21,60 @@ func DefaultRestartGuard(defaultTTL time.Duration) time.Duration {
 	return min(max(defaultTTL, MinDefaultRestartGuard), MaxDefaultRestartGuard)
 }
 
+// DescribeMaxValidity explains why a lock with a longer TTL has ended in an outage.
+func DescribeMaxValidity(period time.Duration) string {
+	return "the restart guard limits each validity to " + period.String() + ", whatever the TTL; to outlast a longer outage, " +
+		"raise the sidecar's LOCKSIDECAR_DEFAULT_TTL, up to 2m, or on Redis its LOCKSIDECAR_REDIS_RESTART_GUARD"
+}
+
 // RestartGuardPause explains a [RestartGuardError] to clients.
 const RestartGuardPause = "the restart guard pauses new locks after the store has started, failed over or lost data; the pause ends by itself"
 
-// RestartGuardError is the cause of an [Error] with ReasonRecovering. If the pause may never end,
-// the cause is an [Advice] instead.
-type RestartGuardError struct{ Left time.Duration }
+// RestartGuardError is the cause of an [Error] with ReasonRecovering. Its texts are shown to clients.
+type RestartGuardError struct {
+	Ends  time.Time // on the local clock
+	Cause string    // what the store knows about the loss, and what to do; may be empty
 
+	// MayRestart means that the cause is likely to recur, so that the pause may never end.
+	MayRestart bool
+}
+
+// PauseOf returns the pause for which the store has refused a lock, if that is the reason of err.
+func PauseOf(err error) (pause RestartGuardError, ok bool) {
+	if !IsRecovering(err) {
+		return RestartGuardError{}, false
+	}
+	return errors.AsType[RestartGuardError](err)
+}
+
+// Left returns the remaining time, or 0.
+func (e RestartGuardError) Left() time.Duration { return max(0, time.Until(e.Ends)) }
+
+// SecondsLeft rounds the remaining time up to whole seconds, and to at least one.
+func (e RestartGuardError) SecondsLeft() time.Duration {
+	return max(time.Second, (e.Left() + time.Second - 1).Truncate(time.Second))
+}
+
+// Error describes the pause with the time that remains now.
 func (e RestartGuardError) Error() string {
-	return fmt.Sprintf("the restart guard is active after a start, failover or loss of data, and ends by itself in %d ms", e.Left.Milliseconds())
+	left := e.SecondsLeft().String()
+	if e.MayRestart {
+		return e.Cause + "; the pause ends in " + left + " at the earliest"
+	}
+	return RestartGuardPause + " in " + left + e.causeSuffix()
+}
+
+// Summary describes the pause without the time, so that the text stays the same while it lasts.
+func (e RestartGuardError) Summary() string {
+	if e.MayRestart {
+		return e.Cause
+	}
+	return RestartGuardPause + e.causeSuffix()
+}
+
+func (e RestartGuardError) causeSuffix() string {
+	if e.Cause == "" {
+		return ""
+	}
+	return "; " + e.Cause
 }

@@ -50,16 +50,22 @@ func (m *Monitor) CheckNow(ctx context.Context) {
 	}
 }
 
-// Fails reports whether a server is known to fail a check that is not accepted. It asks the store,
-// because the periodic check may not have run yet, or may be as old as the store has been unused.
-func (m *Monitor) Fails(ctx context.Context, check string) (bool, error) {
-	if slices.Contains(m.Accepted, check) {
-		return false, nil
+// FirstFailed returns the first of the checks that a server is known to fail and that is not
+// accepted, or "". It asks the store, because the periodic check may not have run yet, or may be as
+// old as the store has been unused.
+func (m *Monitor) FirstFailed(ctx context.Context, checks ...string) (string, error) {
+	checks = slices.DeleteFunc(slices.Clone(checks), func(check string) bool { return slices.Contains(m.Accepted, check) })
+	if len(checks) == 0 {
+		return "", nil
 	}
 
 	report, err := m.fetchReport(ctx)
-	failed := func(w diagnosis.Warning) bool { return w.Check == check && !w.Unverified }
-	return slices.ContainsFunc(report.Warnings, failed), err
+	for _, check := range checks {
+		if slices.ContainsFunc(report.Warnings, func(w diagnosis.Warning) bool { return w.Check == check && !w.Unverified }) {
+			return check, err
+		}
+	}
+	return "", err
 }
 
 // check reads the store's configuration and logs new warnings.

@@ -71,6 +71,9 @@ func (m *Monitor) ping() {
 func (m *Monitor) logPingLocked(node diagnosis.NodeHealth) {
 	previous, known := m.loggedReasons[node.Name]
 	reason := publicReason(node.Err)
+	if pause, paused := store.PauseOf(node.Err); paused {
+		reason += pause.Cause
+	}
 	m.loggedReasons[node.Name] = reason
 
 	switch {

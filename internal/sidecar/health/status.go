@@ -9,34 +9,44 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store/diagnosis"
 )
 
-// Status probes the store. It returns why the sidecar is not ready, or "", and the
-// current warnings. All texts may be shown to clients.
-func (m *Monitor) Status(ctx context.Context) (problem string, warnings []string) {
+// Status describes a store. All texts may be shown to clients.
+type Status struct {
+	Problem  string                   // why the sidecar is not ready, or ""
+	Pause    *store.RestartGuardError // set if that is the problem
+	Warnings []string
+}
+
+// Status probes the store.
+func (m *Monitor) Status(ctx context.Context) (status Status) {
 	deadline := time.Now().Add(probeWait)
 	if err := m.Probe(ctx); err != nil {
-		problem = m.advise("the store cannot grant locks: "+publicReason(err), err)
+		status.Problem = m.advise("the store cannot grant locks: "+publicReason(err), err)
+		if pause, paused := store.PauseOf(err); paused {
+			status.Problem += "; " + pause.Error()
+			status.Pause = &pause
+		}
 	}
 	m.refreshReport(ctx, deadline)
 
 	for _, node := range m.nodes() {
 		for _, w := range node.Report.Warnings {
-			warnings = append(warnings, node.Label(w.Message))
+			status.Warnings = append(status.Warnings, node.Label(w.Message))
 
 			// A server that is configured as two nodes votes twice, so a majority of votes is
 			// not a majority of servers. This warning therefore fails readiness.
-			if w.Check == diagnosis.CheckSameServer && problem == "" {
-				problem = node.Label(w.Message)
+			if w.Check == diagnosis.CheckSameServer && status.Problem == "" {
+				status.Problem = node.Label(w.Message)
 			}
 		}
 		if node.Name != "" && node.Err != nil {
 			warning := "cannot grant locks: " + publicReason(node.Err)
-			if store.IsRecovering(node.Err) {
-				warning = m.advise(warning, node.Err)
+			if pause, paused := store.PauseOf(node.Err); paused {
+				warning += "; " + pause.Summary()
 			}
-			warnings = append(warnings, node.Label(warning))
+			status.Warnings = append(status.Warnings, node.Label(warning))
 		}
 	}
-	return problem, warnings
+	return status
 }
 
 // advise adds the settings to check to the description of err.
@@ -68,6 +78,15 @@ func (m *Monitor) Up() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return isUp(m.pingErr)
+}
+
+// PauseLeft returns what remains of the restart guard's pause that the latest ping has found.
+func (m *Monitor) PauseLeft() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	pause, _ := store.PauseOf(m.pingErr)
+	return pause.Left()
 }
 
 // NodesUp reports whether each node is working. It is empty unless the store is a quorum.

@@ -82,7 +82,7 @@ func TestDangerIsLoggedAfterItWasUnverified(t *testing.T) {
 	})
 }
 
-func TestFailsNeedsAVerifiedWarningOfTheCheck(t *testing.T) {
+func TestFailedCheckNeedsAVerifiedWarningOfTheCheck(t *testing.T) {
 	for name, tc := range map[string]struct {
 		warning diagnosis.Warning
 		want    bool
@@ -93,8 +93,8 @@ func TestFailsNeedsAVerifiedWarningOfTheCheck(t *testing.T) {
 		"another check": {diagnosis.Warning{Check: diagnosis.CheckEviction, Unsafe: true}, false},
 	} {
 		m := health.NewMonitor(newServer(tc.warning), store.MaxRequestTimeout, slog.New(slog.DiscardHandler))
-		got, err := m.Fails(t.Context(), diagnosis.CheckPersistence)
+		got, err := m.FirstFailed(t.Context(), diagnosis.CheckReplicas, diagnosis.CheckPersistence)
 		verify.NoError(t, err)
-		verify.Equal(t, "Fails with the warning "+name, got, tc.want)
+		verify.Equal(t, "persistence fails with the warning "+name, got == diagnosis.CheckPersistence, tc.want)
 	}
 }

@@ -59,6 +59,11 @@ func registerGauges(factory promauto.Factory, cfg Config) {
 			"It stays 1 while the restart guard pauses new locks.",
 	}, func() float64 { return oneIf(cfg.StoreUp()) })
 
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "locksidecar_store_pause_left_seconds",
+		Help: "Remaining time for which the restart guard pauses all new locks, or 0.",
+	}, func() float64 { return cfg.PauseLeft().Seconds() })
+
 	for node := range cfg.NodesUp() {
 		factory.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "locksidecar_store_node_up",

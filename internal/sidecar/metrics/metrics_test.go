@@ -33,6 +33,7 @@ func idleConfig() Config {
 		Stats:        func() locker.Stats { return locker.Stats{} },
 		LongestWait:  func() time.Duration { return 0 },
 		HeldKey:      func(store.Key) bool { return false },
+		PauseLeft:    func() time.Duration { return 0 },
 		StoreUp:      func() bool { return false },
 		PendingTicks: func() map[store.Key]time.Time { return map[store.Key]time.Time{"invoices": time.Unix(1800000000, 0)} },
 		NodesUp:      func() map[string]bool { return map[string]bool{"127.0.0.1:6379": false, "127.0.0.1:6380": true} },

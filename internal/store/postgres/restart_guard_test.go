@@ -31,7 +31,7 @@ func wantPause(t *testing.T, name string, err error) time.Duration {
 	if !ok || !store.IsRecovering(err) || !store.IsCertain(err) {
 		t.Fatalf("%s = %v, want a certain refusal by the restart guard", name, err)
 	}
-	return guard.Left
+	return guard.Left()
 }
 
 // acquireOnNewPrimary repeats an acquisition while connections to the old primary fail.

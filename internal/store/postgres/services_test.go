@@ -54,3 +54,19 @@ func TestRestartGuardIsOnUnlessItsCheckIsAccepted(t *testing.T) {
 	verify.Equal(t, "status with the default", post(sidecartest.Serve(t, binary, url), "b"), http.StatusServiceUnavailable)
 	verify.Equal(t, "status with the check accepted", post(sidecartest.Serve(t, binary, url, "ACCEPTED_CHECKS=replicas"), "b"), http.StatusCreated)
 }
+
+func TestAtMostOnceRefusesAnAsynchronousStandby(t *testing.T) {
+	t.Parallel()
+	primary := postgrestest.Start(t)
+	run := func(id string, settings ...string) *sidecartest.Process {
+		settings = append(settings, "POSTGRES_URL="+primary.URL())
+		args := []string{"exec", "--direct", "--at-most-once", "--id", id, "k", "--", "echo", "it_has_run"}
+		return sidecartest.Launch(t, sidecartest.Command(t, sidecartest.Binary(t), settings, args...))
+	}
+	run("1").WantExit(0, "it_has_run")
+
+	primary.StartStandby(postgrestest.Asynchronous)
+	refused := run("2").WantExit(69, "synchronous_standby_names", "replicas to LOCKSIDECAR_ACCEPTED_CHECKS")
+	verify.Equal(t, "the command's output", refused.Stdout.String(), "")
+	run("2", "ACCEPTED_CHECKS=replicas").WantExit(0, "it_has_run")
+}

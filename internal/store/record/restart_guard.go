@@ -40,5 +40,5 @@ func (s *Store) pauseError() error {
 	if left == 0 {
 		return nil
 	}
-	return &store.Error{Reason: store.ReasonRecovering, Certain: true, Err: store.RestartGuardError{Left: left}}
+	return &store.Error{Reason: store.ReasonRecovering, Certain: true, Err: store.RestartGuardError{Ends: time.Now().Add(left)}}
 }

@@ -15,6 +15,7 @@ type conn struct {
 	connector *connector
 	limiter   replyLimiter
 	purpose   purpose
+	runID     string // of the master, if the handshake has read it
 
 	suspect atomic.Bool // it has received nothing since a request to its server timed out
 	retired atomic.Bool // no further request may use it

@@ -12,11 +12,13 @@ import (
 var luaFiles embed.FS
 
 // prelude has the variables and functions that every script can use.
-var prelude = readLua("prelude/base", "prelude/group", "prelude/lock", "prelude/queue")
+var prelude = readLua("prelude/base", "prelude/index", "prelude/group", "prelude/lock", "prelude/queue")
 
-// guardPrelude follows it in the scripts that call check_guard. Redis evaluates every definition in
-// each call, so the helpers are inside that function, which most releases do not call.
-var guardPrelude = "local function check_guard()\n" + readLua("prelude/guard") + "end\n"
+// guardPrelude follows it in the scripts that check the restart guard. Redis evaluates every
+// definition in each call, so the helpers are inside examine_guard, which most calls skip.
+var guardPrelude = "local function examine_guard()\n" +
+	readLua("guard/caller", "guard/server", "guard/state", "guard/loss", "guard/marker", "guard/examine") +
+	"end\n" + readLua("guard/check")
 
 var (
 	acquireScript   = loadScript("acquire").withDeadline()
@@ -39,7 +41,7 @@ type script struct {
 
 func loadScript(name string) *script {
 	code := readLua(name)
-	checksGuard := strings.Contains(code, "check_guard")
+	checksGuard := strings.Contains(code, "check_guard") || strings.Contains(code, "examine_guard")
 	if checksGuard {
 		code = guardPrelude + code
 	}

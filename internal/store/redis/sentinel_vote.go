@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
@@ -18,23 +20,42 @@ type vote struct {
 	epoch int64 // config epoch; 0 if SENTINEL MASTER is not permitted
 }
 
-// requestVote asks a Sentinel for the master with the given name.
-func requestVote(ctx context.Context, sentinel *server, name string) (vote, error) {
-	// The epoch is read first, so that a failover between the two commands cannot pair
-	// the old address with the new epoch.
+// requestBallot asks a Sentinel for the master. The timeout applies if it asks for the peers too.
+func (t *sentinelTopology) requestBallot(ctx context.Context, sentinel *server, timeout time.Duration) ballot {
+	b := ballot{sentinel: sentinel, sent: clock.BootTime()}
+	name := t.config.MasterName
 	pipe := sentinel.client.Pipeline()
+
+	// The peers come first, so that the address includes what their messages have said.
+	var others *goredis.Cmd
+	if t.config.countsPeers() && !t.activity.idle() {
+		others = pipe.Do(ctx, "sentinel", "sentinels", name)
+	}
+
+	// The epoch is read before the address, so that a failover between the two commands cannot pair
+	// the old address with the new epoch.
 	details := pipe.Do(ctx, "sentinel", "master", name)
 	address := pipe.Do(ctx, "sentinel", "get-master-addr-by-name", name)
+
+	if others != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
 	_, _ = pipe.Exec(ctx) // each command has its own error
 
-	if errors.Is(address.Err(), goredis.Nil) {
-		return vote{}, store.Advice(fmt.Sprintf(
-			"the Sentinel at %s knows no master named %s; check LOCKSIDECAR_SENTINEL_MASTER", sentinel.addr, name))
+	switch err := address.Err(); {
+	case errors.Is(err, goredis.Nil):
+		b.err = store.Advice(fmt.Sprintf("the Sentinel at %s knows no master named %s; check LOCKSIDECAR_SENTINEL_MASTER", sentinel.addr, name))
+	case err != nil:
+		b.err = storeError(err)
+	default:
+		b.vote, b.err = parseVote(address.Val(), details.Val())
 	}
-	if err := address.Err(); err != nil {
-		return vote{}, storeError(err)
+	if others != nil {
+		b.peers = parsePeers(others)
 	}
-	return parseVote(address.Val(), details.Val())
+	return b
 }
 
 // parseVote parses the replies to SENTINEL GET-MASTER-ADDR-BY-NAME and SENTINEL MASTER.

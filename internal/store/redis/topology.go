@@ -23,12 +23,24 @@ type topology interface {
 	// masters returns all servers that store locks: at least one, or an error.
 	masters(ctx context.Context) ([]*server, error)
 
+	// confirm precedes a script. It may block to check that no other server has replaced master, as
+	// far as the restart guard needs that. forClaim means that the script may grant or extend a lock.
+	confirm(ctx context.Context, master *server, forClaim bool) error
+
 	// run follows changes until ctx is done, and then closes all servers.
 	run(ctx context.Context)
 }
 
 // singleTopology is one server at a fixed address.
-type singleTopology struct{ server *server }
+type singleTopology struct {
+	server  *server
+	address *addressCheck
+}
+
+func newSingleTopology(env environment) singleTopology {
+	srv := newServer(env, Single, env.config.Addrs[0])
+	return singleTopology{server: srv, address: newAddressCheck(srv.connector)}
+}
 
 func (t singleTopology) masterFor(context.Context, string) (*server, error) {
 	return t.server, nil
@@ -36,6 +48,13 @@ func (t singleTopology) masterFor(context.Context, string) (*server, error) {
 
 func (t singleTopology) masters(context.Context) ([]*server, error) {
 	return []*server{t.server}, nil
+}
+
+func (t singleTopology) confirm(ctx context.Context, _ *server, forClaim bool) error {
+	if forClaim {
+		t.address.await(ctx)
+	}
+	return nil
 }
 
 func (t singleTopology) run(ctx context.Context) {

@@ -25,6 +25,7 @@ func (s *Store) Ping(ctx context.Context) error {
 	failure := p.failure(true)
 	if p.majority(func(r response) bool { return r.succeeded() || store.IsRecovering(r.err) }) {
 		failure.Reason = store.ReasonRecovering
+		failure.Err = p.causes(failure.Reason)
 	}
 	return failure
 }

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -272,13 +273,39 @@ func (p *poll) failure(certain bool) *store.Error {
 	return failure
 }
 
+// pause returns the pause of the node whose return completes a majority. A node that has yet to
+// respond may be usable, so the real end can be later.
+func (p *poll) pause() store.RestartGuardError {
+	var pauses []store.RestartGuardError
+	usable := 0
+	for _, r := range p.responses {
+		pause, paused := store.PauseOf(cmp.Or(r.err, r.Refusal))
+		switch {
+		case paused:
+			pauses = append(pauses, pause)
+		case r.decided(), r.pending():
+			usable++
+		}
+	}
+	if len(pauses) == 0 {
+		return store.RestartGuardError{}
+	}
+
+	slices.SortFunc(pauses, func(a, b store.RestartGuardError) int { return a.Ends.Compare(b.Ends) })
+	return pauses[min(max(p.store.majority-usable, 1), len(pauses))-1]
+}
+
 // causes joins the errors of the nodes. Clients see the first public message among them. If a
 // majority has given the reason, advice for an unreachable node, such as to renew its
 // certificate, would hide the advice that helps. Only the text of such an error is kept.
 func (p *poll) causes(reason store.Reason) error {
 	var causes []error
+	paused := reason == store.ReasonRecovering
+	if paused {
+		causes = append(causes, p.pause())
+	}
 	for i, r := range p.responses {
-		if r.decided() {
+		if r.decided() || paused && (store.IsRecovering(r.err) || r.pending()) {
 			continue
 		}
 

@@ -1,8 +1,8 @@
 -- Checks that the server would grant a lock, by running every command that locks need
 -- on a reserved key. The key does not exist afterwards.
 --
--- Replies: ok | rejected <command> <error> | see check_guard. The restart guard's marker follows,
--- if check_guard returns it.
+-- Replies: ok | rejected <command> <error> | see check_guard. Except after rejected, a list follows:
+-- the restart guard's marker and the state's version, or '' for each.
 
 local commands = {
   {'SET', lock_key, '', 'XX'}, -- first, so that a server without memory rejects it
@@ -28,7 +28,11 @@ for _, command in ipairs(commands) do
   end
 end
 
-local refusal, marker = check_guard()
+local refusal, marker, version = examine_guard()
+if index_key then
+  trim_index()
+end
+
 local reply = refusal or {id, now, 'ok'}
-reply[#reply + 1] = marker
+reply[#reply + 1] = {marker or '', version or ''}
 return reply

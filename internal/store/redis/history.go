@@ -1,0 +1,95 @@
+package redis
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/locksidecar/locksidecar/internal/base/clock"
+)
+
+// masterHistory records the masters to which an address or the Sentinels have led. A script sees
+// only its own server, so the restart guard needs that for two things:
+//
+//   - The previous master may have granted locks after the new one's pause began.
+//   - A master that is used again has a valid marker, but lacks the locks that were granted in between.
+type masterHistory struct {
+	// These are clock.Instants, or 0.
+	lastUse  atomic.Int64 // when a claim sent its latest successful request
+	leftLast atomic.Int64 // lastUse at the latest change of the master, until the new one has been told
+
+	mu      sync.Mutex
+	current string          // run ID of the master of the latest connection
+	seen    map[string]bool // run IDs of all masters so far
+}
+
+// admit records the master of a new connection. info is the result of INFO on that connection. If
+// admit fails, the connection must not be used.
+func (c *connector) admit(ctx context.Context, fresh *conn, client *goredis.Client, info *goredis.Cmd) error {
+	text, err := info.Text()
+	if isDenied(err) {
+		c.history.setCurrent(unknown) // without INFO, masters cannot be told apart
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	fresh.runID = parseServerInfo(text, nil).RunID
+	if c.history.isFormer(fresh.runID) {
+		if err := client.Del(ctx, c.config.KeyPrefix+guardMarker, c.config.KeyPrefix+guardIndex).Err(); err != nil {
+			return err
+		}
+	}
+
+	for open := range c.conns.Range {
+		if conn := open.(*conn); conn.runID != "" && conn.runID != fresh.runID {
+			_ = conn.Close()
+		}
+	}
+	if c.history.setCurrent(fresh.runID) && c.config.Kind == Single {
+		c.revalidate("the store has restarted, or its address leads to another server")
+	}
+	return nil
+}
+
+func (h *masterHistory) isFormer(runID string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.seen[runID] && runID != h.current
+}
+
+func (h *masterHistory) setCurrent(runID string) (changed bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if h.seen == nil {
+		h.seen = make(map[string]bool)
+	}
+	changed = len(h.seen) > 0 && runID != h.current
+	if changed {
+		h.leftLast.Store(h.lastUse.Load())
+	}
+	h.seen[runID] = true
+	h.current = runID
+	return changed
+}
+
+// noteUse records a successful request of a claim. Replies can overtake each other.
+func (h *masterHistory) noteUse(sent clock.Instant) {
+	for last := h.lastUse.Load(); last < int64(sent) && !h.lastUse.CompareAndSwap(last, int64(sent)); {
+		last = h.lastUse.Load()
+	}
+}
+
+// reported records that a script has told a master about a value of leftLast.
+func (h *masterHistory) reported(leftLast int64, runID string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if runID == h.current {
+		h.leftLast.CompareAndSwap(leftLast, 0)
+	}
+}
