@@ -91,6 +91,12 @@ func newRestartGuard(s schema, prefix string, period time.Duration) *restartGuar
 
 func (s *examinedServer) isGuarded() bool { return s.marker.Timeline != 0 }
 
+// mayHaveLostFunction reports whether a statement may have failed because a function of signatureSQL
+// is no longer allowed. The sidecar then continues without the restart guard, as a new one would.
+func (s *examinedServer) mayHaveLostFunction(err error) bool {
+	return s.isGuarded() && isUnsupported(err)
+}
+
 // clock returns a time that the server's clock has reached.
 func (s *examinedServer) clock() microseconds { return s.now + inMicroseconds(time.Since(s.received)) }
 

@@ -259,6 +259,20 @@ func TestServiceWithoutFunctionsHasNoRestartGuard(t *testing.T) {
 	}
 }
 
+func TestRunningSidecarContinuesAfterAFunctionIsRevoked(t *testing.T) {
+	t.Parallel()
+	primary := postgrestest.Start(t)
+	writer := open(t, newConfig(primary.URL()))
+	held := writer.acquire(store.ClaimSpec{Key: "held"})
+	idle := open(t, newConfig(primary.URL()))
+	idle.awaitReady()
+
+	primary.Exec("REVOKE EXECUTE ON FUNCTION pg_get_replication_slots FROM PUBLIC")
+	verify.NoError(t, held.Renew(request(t), store.Renewal{TTL: time.Minute}))
+	verify.NoError(t, idle.Ping(request(t)))
+	idle.acquire(store.ClaimSpec{Key: "new"})
+}
+
 func TestMarkerNeedsNoPrivilegeAndIsNoLock(t *testing.T) {
 	t.Parallel()
 	db := database{t, postgrestest.Start(t), postgrestest.Database}

@@ -73,11 +73,14 @@ func (b *backend) Delete(ctx context.Context, old record.Snapshot) error {
 
 func (b *backend) apply(ctx context.Context, c change) (version int64, clock record.Reading, err error) {
 	write := &call{key: string(c.old.Key), change: &c}
+	known := b.restartGuard.server.Load()
 	failure := b.batcher.do(ctx, write)
 
 	switch {
 	case failure != nil && hasCode(failure, codeLockTimeout):
 		return 0, clock, record.ErrConflict // as for a locked row in a batch
+	case failure != nil && known.mayHaveLostFunction(failure) && b.continuesWithoutGuard(ctx, known):
+		return 0, clock, record.ErrConflict
 	case failure != nil:
 		b.writable.Store(false)
 		return 0, clock, failure
@@ -91,6 +94,10 @@ func (b *backend) apply(ctx context.Context, c change) (version int64, clock rec
 
 	b.writable.Store(true)
 	return write.version, reading(write.now), nil
+}
+
+func (b *backend) continuesWithoutGuard(ctx context.Context, known *examinedServer) bool {
+	return b.checkServerAgain(ctx, known) == nil && !b.restartGuard.server.Load().isGuarded()
 }
 
 // conflict returns the error of a change that met another version of its record.
