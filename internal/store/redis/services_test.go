@@ -149,6 +149,14 @@ func TestGuardOnShardedServerNamesTheSetting(t *testing.T) {
 	}
 }
 
+func TestClusterWithoutHelloNamesTheMode(t *testing.T) {
+	t.Parallel()
+	proxy := faultproxy.Start(t, redistest.StartSingleNodeCluster(t).Addr())
+	onCommand(proxy, "HELLO", replyWith("-ERR unknown command 'hello'\r\n"))
+	s := openBehind(t, defaultGuard(time.Hour), proxy)
+	wantPublicMessage(t, s.Ping(t.Context()), "LOCKSIDECAR_REDIS_MODE=cluster")
+}
+
 // Azure Managed Redis redirects by default, although HELLO need not say "cluster".
 func TestRedirectWithoutClusterModeNamesTheSetting(t *testing.T) {
 	t.Parallel()

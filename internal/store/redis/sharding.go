@@ -10,8 +10,8 @@ import (
 const (
 	errShardOfCluster = store.Advice("the server is one shard of a cluster (MOVED); set LOCKSIDECAR_REDIS_MODE=cluster")
 
-	errGuardOnShards = store.Advice("the server is sharded (CROSSSLOT), so it does not support the restart guard; " +
-		"give the locks a server without shards" + orNoGuard)
+	errGuardOnShards = store.Advice("the server is sharded (CROSSSLOT); if it is a Redis Cluster, set LOCKSIDECAR_REDIS_MODE=cluster; " +
+		"otherwise it does not support the restart guard, so give the locks a server without shards" + orNoGuard)
 
 	errLockOnShards = store.Advice("the server puts the keys of one lock in different slots (CROSSSLOT); " +
 		"its hashing policy must follow hash tags, or LOCKSIDECAR_REDIS_ADDRS must name a server without shards")
