@@ -155,3 +155,28 @@ tests:
           - {labels: '{alertname="LocksidecarLocksLeftToExpire", instance="bad"}', value: 1}
           - {labels: '{alertname="LocksidecarOrphan", instance="bad"}', value: 1}
           - {labels: '{alertname="LocksidecarStoreCheck", instance="bad"}', value: 1}
+
+  - name: repeated flushes raise an alert, which ends soon after them
+    interval: 30s
+    input_series:
+      - {series: 'locksidecar_store_pause_left_seconds{instance="a:5626"}', values: 0x9 20x39 0x30}
+    alert_rule_test:
+      - {alertname: LocksidecarLocksPaused, eval_time: 10m, exp_alerts: []}
+      - alertname: LocksidecarLocksPaused
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "a:5626"}
+            exp_annotations:
+              summary: The restart guard has paused the new locks of a:5626 for 7m 15s in half an hour
+              description: The store keeps losing data, as with repeated flushes, evictions or restarts. Search the sidecar's log for "the store grants no locks", which names the cause.
+              runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlockspaused
+      - {alertname: LocksidecarLocksPaused, eval_time: 31m, exp_alerts: []}
+
+  - name: one pause raises no alert, however long it is
+    interval: 30s
+    input_series:
+      - {series: 'locksidecar_store_pause_left_seconds{instance="new-pod:5626"}', values: _x10 25 0x60}
+      - {series: 'locksidecar_store_pause_left_seconds{instance="prolonged:5626"}', values: 0x9 110 110 110 110 90 60 30 0x60}
+      - {series: 'locksidecar_store_pause_left_seconds{instance="long-guard:5626"}', values: 0x9 1200-30x40 0x30}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS[1h])', eval_time: 40m, exp_samples: []}

@@ -102,6 +102,19 @@ groups:
           summary: "{{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has not reached its store for a minute"
           description: The sidecar cannot acquire locks, and it loses held locks when their TTL expires.
           runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarstoreunreachable
+      # The first line is the paused time in seconds. One pause lasts at most twice its period, so
+      # a restart or failover stays below the limit, whatever the period.
+      - alert: LocksidecarLocksPaused
+        expr: |
+          15 * count_over_time((max by (namespace, pod, instance) (locksidecar_store_pause_left_seconds) > 0)[30m:15s])
+          > 300 + 2 * max by (namespace, pod, instance) (max_over_time(locksidecar_store_pause_left_seconds[30m]))
+          and max by (namespace, pod, instance) (max_over_time(locksidecar_store_pause_left_seconds[5m])) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The restart guard has paused the new locks of {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} for {{ $value | humanizeDuration }} in half an hour"
+          description: The store keeps losing data, as with repeated flushes, evictions or restarts. Search the sidecar's log for "the store grants no locks", which names the cause.
+          runbook_url: https://github.com/locksidecar/locksidecar/blob/main/docs/operate/alerts.md#locksidecarlockspaused
       - alert: LocksidecarLocksLeftToExpire
         expr: sum by (namespace, pod, instance) (increase(locksidecar_releases_total{result="unconfirmed"}[10m])) > 0
         labels:
