@@ -1,9 +1,11 @@
 package robustness
 
 import (
+	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
@@ -63,6 +65,44 @@ func evictLocks(b *testbed, s step) {
 			return len(server.Keys(keyPrefix+longKeyPrefix+"*")) == 0
 		})
 		server.Do("CONFIG", "SET", "maxmemory", 0)
+	}
+}
+
+const cacheKeyPrefix = "beside-cache"
+
+// fullCache follows an eviction. An application keeps the servers full, while clients that do not
+// wait take locks on new keys. Only the evicted locks may be paused.
+var fullCache = fault{
+	name: "full-cache", impact: history.Outage, effect: history.LosesData, inject: fillCache,
+	expected: expect(cacheKeyPrefix, history.Counts{history.Grants: 100}), // an outage lowers this to a tenth
+}
+
+func fillCache(b *testbed, s step) {
+	const room, entries = 2_000_000, 100
+	servers := b.losingServers(s)
+	for _, server := range servers {
+		var used int
+		_, memory, _ := strings.Cut(fmt.Sprint(server.Do("INFO", "memory")), "used_memory:")
+		_, _ = fmt.Sscanf(memory, "%d", &used)
+		server.Do("CONFIG", "SET", "maxmemory", used+room)
+		defer server.Do("CONFIG", "SET", "maxmemory", 0)
+	}
+
+	page := strings.Repeat("x", room/entries)
+	write := func(count int) {
+		for range count {
+			key := b.newKey("cache:page")
+			for _, server := range servers {
+				_, _ = server.Try("SET", key, page, "EX", 60) // a full server can refuse it
+			}
+		}
+	}
+
+	write(2 * entries)
+	for start := time.Now(); time.Since(start) < s.duration; time.Sleep(200 * time.Millisecond) {
+		write(entries / 10)
+		op := operation{key: b.newKey(cacheKeyPrefix), sidecar: connectedSidecar, Terms: history.Terms{TTL: longTTL}}
+		b.clients.Go(func() { b.perform(op) })
 	}
 }
 
@@ -145,12 +185,18 @@ func dataLossScenario(store storeKind, f fault, seed uint64) scenario {
 	restart.sidecar = r.IntN(sidecarCount)
 	restart.delay = between(r, 0, 15*time.Second)
 
+	// On Cluster, each eviction pauses the whole master.
+	steps := []step{recovery, loss, restart}
+	if f.name == "evict" && store.Kind != stores.Cluster {
+		steps = slices.Insert(steps, 2, step{fault: fullCache, choice: loss.choice, duration: 10 * time.Second})
+	}
+
 	return scenario{
 		store:     store,
 		seed:      seed,
 		roundTrip: pick(r, []time.Duration{0, 0, 30, 100}) * time.Millisecond,
 		options:   options{defaultGuard: true, noPersistence: true, stateDir: true},
 		workloads: []workload{longLocksWorkload(loss), fewLocksWorkload, lightMixedWorkload},
-		lanes:     [][]step{{recovery, loss, restart}, {partition}},
+		lanes:     [][]step{steps, {partition}},
 	}
 }

@@ -34,13 +34,13 @@ var storeKinds = stores.Table[storeKind]{
 		start: startSingle, faults: singleFaults,
 		seeds: []uint64{69, 87, 175, 226, 229, 231}, jobSeed: 5, oddSeed: 69,
 		isolation:  []fault{longQueueFault},
-		dataLosses: serverDataLosses, fixedDataLosses: []string{"restart-from-snapshot"},
+		dataLosses: serverDataLosses, fixedDataLosses: []string{"restart-from-snapshot", "evict"},
 	},
 	stores.Sentinel: {
 		start: startSentinel, faults: sentinelFaults,
 		seeds: []uint64{32, 47, 61, 99, 205, 274}, jobSeed: 1, oddSeed: 47,
 		isolation:  []fault{longQueueFault},
-		dataLosses: sentinelDataLosses, fixedDataLosses: []string{"promote-stale-replica"},
+		dataLosses: sentinelDataLosses, fixedDataLosses: []string{"evict", "promote-stale-replica"},
 	},
 	stores.Cluster: {
 		start: startCluster, faults: clusterFaults,
@@ -52,7 +52,7 @@ var storeKinds = stores.Table[storeKind]{
 		start: startRedlock, faults: redlockFaults,
 		seeds: []uint64{23, 36, 95, 175, 182, 189}, jobSeed: 4, oddSeed: 23,
 		isolation:  []fault{longQueueFault},
-		dataLosses: serverDataLosses, fixedDataLosses: []string{"flush"},
+		dataLosses: serverDataLosses, fixedDataLosses: []string{"flush", "evict"},
 	},
 	stores.Etcd: {
 		start: startEtcd, faults: etcdFaults,
