@@ -12,7 +12,7 @@ const orAcceptEviction = ", or accept two holders after an eviction with LOCKSID
 // causeLost is the one cause that pauses a single lock.
 const causeLost = "lost"
 
-// guardCauses explains the causes of a pause that lua/guard/examine.lua names. An unknown one has no text.
+// guardCauses explains the causes of a pause that lua/guard/verdict.lua names. An unknown one has no text.
 var guardCauses = map[string]store.RestartGuardError{
 	"start":    {Cause: "Redis has restarted, or is new to these locks"},
 	"failover": {Cause: "Redis has failed over, or has restarted with the data of a replicated server"},

@@ -14,11 +14,10 @@ var luaFiles embed.FS
 // prelude has the variables and functions that every script can use.
 var prelude = readLua("prelude/base", "prelude/index", "prelude/group", "prelude/lock", "prelude/queue")
 
-// guardPrelude follows it in the scripts that check the restart guard. Redis evaluates every
-// definition in each call, so the helpers are inside examine_guard, which most calls skip.
-var guardPrelude = "local function examine_guard()\n" +
-	readLua("guard/caller", "guard/server", "guard/state", "guard/loss", "guard/marker", "guard/examine") +
-	"end\n" + readLua("guard/check")
+// guardPrelude follows it in the scripts that call check_guard. Redis evaluates every definition in
+// each call, so the helpers are inside that function, after the shortcut that most calls take.
+var guardPrelude = "local function check_guard(ttl)\n" +
+	readLua("guard/shortcut", "guard/caller", "guard/server", "guard/state", "guard/loss", "guard/marker", "guard/verdict") + "end\n"
 
 var (
 	acquireScript   = loadScript("acquire").withDeadline()
@@ -41,7 +40,7 @@ type script struct {
 
 func loadScript(name string) *script {
 	code := readLua(name)
-	checksGuard := strings.Contains(code, "check_guard") || strings.Contains(code, "examine_guard")
+	checksGuard := strings.Contains(code, "check_guard")
 	if checksGuard {
 		code = guardPrelude + code
 	}

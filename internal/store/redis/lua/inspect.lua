@@ -4,7 +4,7 @@
 -- '' for each), and the status and fields with which the guard would refuse a grant.
 
 local lock = load_lock(redis.call('GET', lock_key))
-local checked, refusal, marker, version = pcall(examine_guard) -- starts the guard period on a server that has lost its data
+local checked, refusal, marker, version = pcall(check_guard) -- starts the guard period on a server that has lost its data
 require_master()
 
 local reply = info_reply(lock, read_record(), 0)

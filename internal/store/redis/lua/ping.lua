@@ -28,10 +28,8 @@ for _, command in ipairs(commands) do
   end
 end
 
-local refusal, marker, version = examine_guard()
-if index_key then
-  trim_index()
-end
+local refusal, marker, version = check_guard()
+held_index().trim()
 
 local reply = refusal or {id, now, 'ok'}
 reply[#reply + 1] = {marker or '', version or ''}

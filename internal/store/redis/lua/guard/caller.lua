@@ -1,7 +1,7 @@
 -- ARGV[4] describes the caller. guardArguments in guard.go writes it:
 --
---   i<version>  the state's version at which the caller has last found no pause, or 0. A cluster,
---               which has no index, has only the 0
+--   i<version>  the state's version at which the caller has last found no pause, or 0 for the
+--               full check. A cluster, which has no index, has only the 0
 --   <own>       its own period (ms)
 --   <adopted>   a longer period of other sidecars (ms), or 0
 --   <lag>       for how long it may confirm a master after a failover (ms); see sentinel_majority.go
@@ -17,6 +17,6 @@ local function read_caller()
   return {
     own_period = own + 0, adopted_period = adopted + 0, lag = lag + 0, left = tonumber(left), seen_run_id = seen_run_id,
     from_contact = from_contact ~= '', accepts_eviction = accepts_eviction ~= '', reader = reader ~= '',
-    key = key ~= '' and key or KEYS[#KEYS - 2],
+    key = index_key and string.match(index_key, '^(.*):held$') or key,
   }
 end

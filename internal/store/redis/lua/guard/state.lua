@@ -26,7 +26,7 @@ end
 -- Such a sidecar leaves its trace at each grant, but only every 2 s while it renews.
 local function check_index(state)
   local TRACE_GAP_US = 10000000
-  state.index_missing = not index_exists()
+  state.index_missing = not index.exists()
 
   if state.replid and not state.version or state.indexed_since > now + TRACE_GAP_US then -- or the clock has stepped back
     state.changed = true

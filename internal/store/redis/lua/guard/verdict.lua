@@ -1,13 +1,9 @@
--- examine_guard is check_guard without the shortcut. It also returns the marker, if that is now up
--- to date, and the state's version if the shortcut is safe until that changes.
-
-if ARGV[4] == '0' then
-  return nil
-end
+-- This file checks the guard in full. It also returns the marker, which is now up to date, and the
+-- state's version if the shortcut is safe until that changes.
 
 local caller = read_caller()
 local marker_text = redis.pcall('GET', caller.key) or ''
-local state_text = redis.pcall('GET', caller.key .. ':state') or ''
+state_text = state_text or redis.pcall('GET', caller.key .. ':state') or ''
 if marker_text.err or state_text.err then
   return {id, now, 'no_marker', marker_text.err or state_text.err}
 end
@@ -45,16 +41,25 @@ if server.evicted and (not index_key or state.indexed_since > now) then
 elseif server.evicted and math.min(state.evicted_at, state.indexed_since) >= marker.since then
   refusal = pause_since(math.min(state.evicted_at, state.indexed_since), 'eviction') or refusal
 end
-
--- An incomplete index also has wrong entries, because 0.10.0 removes none when it releases a lock.
-if refusal or not index_is_complete(marker.period) then
+if refusal then
   return refusal, marker.text
 end
 
+-- An incomplete index also has wrong entries, because 0.10.0 removes none when it releases a lock.
+local complete = index_is_complete(marker.period)
+local version = complete and server.replid ~= NO_ID and state.version
+
 -- A lost lock cannot be renewed, so its validity ends within the period, whatever its TTL.
-local left = lost_ttl()
+local left = complete and index.lost_ttl() or 0
 if left > marker.period then
   left = marker.period
-  add_to_index(left)
+  index.add(left)
 end
-return left > 0 and {id, now, 'paused', left, 'lost'} or nil, marker.text, server.replid ~= NO_ID and state.version
+if left > 0 then
+  return {id, now, 'paused', left, 'lost'}, marker.text, version
+end
+
+if ttl then
+  index.add(ttl)
+end
+return nil, marker.text, version
