@@ -29,7 +29,7 @@ func newAddressCheck(c *connector) *addressCheck {
 	return a
 }
 
-// checkAddressIfUsed checks in the background, so that the requests of a busy store never wait.
+// checkAddressIfUsed covers a lock for which no further request is sent.
 func (s *Store) checkAddressIfUsed() {
 	single, ok := s.topology.(singleTopology)
 	if ok && s.history.lastUse.Load() > max(0, single.address.checked.Load()) {
@@ -37,9 +37,22 @@ func (s *Store) checkAddressIfUsed() {
 	}
 }
 
-// await precedes the request of a claim. After an idle time, it waits for a check.
-func (a *addressCheck) await(ctx context.Context) {
-	if running := a.startAfter(a.connector.config.RestartGuard / 2); running != nil {
+// await precedes the request of a claim. After an idle time, it waits for a check. ttl is that of
+// the lock that the request acquires, or 0.
+//
+// After a failover, a holder can renew on the new master while its lock expires on the previous
+// one, two thirds of its TTL after the move at the earliest. A rival, whose TTL is usually the same,
+// must have left by then. The lower bound limits the new connections.
+func (a *addressCheck) await(ctx context.Context, ttl time.Duration) {
+	const minAge = 3 * time.Second
+	maxAge := a.connector.config.RestartGuard / 2
+	if ttl > 0 {
+		maxAge = min(maxAge, max(ttl/2, minAge))
+	}
+
+	// An early check keeps the requests of a busy store from waiting.
+	running := a.startAfter(maxAge * 2 / 3)
+	if running != nil && a.age() >= maxAge {
 		deadline, _ := ctx.Deadline()
 		select {
 		case <-running.Done():
@@ -48,14 +61,17 @@ func (a *addressCheck) await(ctx context.Context) {
 	}
 }
 
+func (a *addressCheck) age() time.Duration {
+	return clock.BootTime().Sub(clock.Instant(a.checked.Load()))
+}
+
 // startAfter starts a check if the latest has the given age. It returns nil if none is needed.
 //
 // A check that fails counts too. The open connections may be all that a healthy server allows, as
 // at maxclients or after a password was rotated.
 func (a *addressCheck) startAfter(age time.Duration) (running context.Context) {
 	c := a.connector
-	now := clock.BootTime()
-	if !c.config.maintainsMarker() || now.Sub(clock.Instant(a.checked.Load())) < age || !c.connected() {
+	if !c.config.maintainsMarker() || a.age() < age || !c.connected() {
 		return nil
 	}
 
@@ -63,12 +79,13 @@ func (a *addressCheck) startAfter(age time.Duration) (running context.Context) {
 	defer a.mu.Unlock()
 
 	if a.running == nil {
+		began := clock.BootTime()
 		var cancel context.CancelFunc
 		a.running, cancel = context.WithTimeout(c.ctx, c.config.StoreTimeout/3)
 		go func() {
 			defer cancel()
 			c.canConnect()
-			a.finish(now)
+			a.finish(began)
 		}()
 	}
 	return a.running

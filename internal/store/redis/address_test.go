@@ -82,6 +82,16 @@ func TestIdleStoreChecksTheAddressBeforeItsNextGrant(t *testing.T) {
 	u.wantPauseLeft(t, 20*time.Minute)
 }
 
+// The holder has moved to the next server, so its lock has expired on the previous one.
+func TestRivalChecksTheAddressWithinHalfItsTTL(t *testing.T) {
+	u := startRollingUpdate(t)
+	u.move(t, 0)
+	u.ageAddressCheck(5 * time.Second)
+
+	rival := u.store.Claim(store.ClaimSpec{Key: "k", TTL: 10 * time.Second})
+	wantFailure(t, errorOf(rival.Acquire(t.Context(), 0)), store.ReasonRecovering, certain)
+}
+
 func TestLateStoreProlongsThePauseByAtMostOnePeriod(t *testing.T) {
 	u := startRollingUpdate(t)
 	hold(t, u.store)

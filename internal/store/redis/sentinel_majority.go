@@ -40,31 +40,33 @@ func (c *Config) countsPeers() bool {
 }
 
 // confirmationLag returns the age that a confirmation through a Sentinel's peers may have, and by
-// which the pause after a failover is therefore longer. It covers the 2 s between their messages,
-// the time between two polls, and the search for another Sentinel if one fails.
+// which the pause after a failover is therefore longer.
+//
+// It must be short, because that pause does not stop renewals. A lock that its holder renews on the
+// new master still expires on the old one, two thirds of its TTL after the partition at the earliest.
 func (c *Config) confirmationLag() time.Duration {
 	if !c.countsPeers() {
 		return 0
 	}
-	return 10 * time.Second
+	return maxHealthySilence
 }
 
 // maxConfirmationAge applies to the requests of claims. A validity ends a twelfth before the period,
 // which is 2.5 s by default. This takes a fifth of that, and leaves a script its step of 2 s.
 func (c *Config) maxConfirmationAge() time.Duration {
-	return c.confirmationLag() + min(500*time.Millisecond, c.RestartGuard/60)
+	return max(c.confirmationLag(), min(500*time.Millisecond, c.RestartGuard/60))
 }
 
 // confirm polls the Sentinels if necessary, until ctx is done.
-func (t *sentinelTopology) confirm(ctx context.Context, master *server, forClaim bool) error {
+func (t *sentinelTopology) confirm(ctx context.Context, master *server, req request) error {
 	if t.config.RestartGuard == 0 {
 		return nil // without the pause, a majority would prove nothing
 	}
 
 	// A script that grants nothing needs no more than the periodic polls.
 	maxAge := t.config.maxConfirmationAge()
-	if !forClaim {
-		maxAge = max(maxAge, pollInterval+time.Second)
+	if !req.isForClaim() {
+		maxAge += pollInterval + 2*time.Second
 	}
 
 	start := clock.BootTime()

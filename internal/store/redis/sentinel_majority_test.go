@@ -10,6 +10,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/locksidecar/locksidecar/internal/store"
+	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
 	"github.com/locksidecar/locksidecar/internal/testutil/servertest"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
@@ -122,11 +123,27 @@ func TestLostSentinelBehindAServiceChangesNothing(t *testing.T) {
 
 			service.SetUpstream(group.Sentinels[1].Addr())
 			lose(group.Sentinels[0])
-			for start := time.Now(); time.Since(start) < s.config.maxConfirmationAge()+pollInterval; {
+			for start := time.Now(); time.Since(start) < 3*s.config.maxConfirmationAge(); {
 				verify.NoError(t, holder.Renew(within(t, store.MaxRequestTimeout), store.Renewal{TTL: time.Minute}))
 				time.Sleep(10 * time.Millisecond) // paces the load
 			}
 		})
+	}
+}
+
+func TestOneAddressWorksWhenItsSentinelBecomesSlow(t *testing.T) {
+	t.Parallel()
+	master := redistest.Start(t)
+	service := startLink(t, redistest.StartLoneSentinel(t, master.Addr(), 0), 0)
+	s := open(t, Config{Kind: Sentinel, RestartGuard: time.Hour, Addrs: []string{service.Addr()}})
+	wantRecovering(t, s)
+	master.AgeGuard(time.Hour)
+	holder := hold(t, s)
+
+	service.Set(faultproxy.Condition{RoundTrip: 500 * time.Millisecond})
+	for start := time.Now(); time.Since(start) < 3*s.config.maxConfirmationAge(); {
+		mustRenew(t, holder, time.Minute)
+		time.Sleep(10 * time.Millisecond) // paces the load
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/base/duration"
 )
 
@@ -19,9 +20,14 @@ import (
 // maxHealthySilence exceeds the time between two messages of a Sentinel.
 const maxHealthySilence = 3 * time.Second
 
-// peerPollTimeout returns a timeout that leaves the time to try several connections before a
-// confirmation is too old. A new connection with TLS needs five round trips.
-func peerPollTimeout(roundTrip time.Duration) time.Duration { return max(time.Second, 8*roundTrip) }
+// nextPeerPollTimeout returns a timeout that leaves the time to try several connections within one
+// request. A new connection with TLS needs five round trips. A slow Sentinel gets more time.
+func (c *Config) nextPeerPollTimeout(previous time.Duration, latest ballot) time.Duration {
+	if latest.err != nil {
+		return min(2*previous, c.StoreTimeout)
+	}
+	return max(300*time.Millisecond, 8*clock.BootTime().Sub(latest.sent))
+}
 
 // peers is what a Sentinel says about the others. The zero value means that it was not asked.
 type peers struct {

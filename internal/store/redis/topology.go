@@ -24,8 +24,8 @@ type topology interface {
 	masters(ctx context.Context) ([]*server, error)
 
 	// confirm precedes a script. It may block to check that no other server has replaced master, as
-	// far as the restart guard needs that. forClaim means that the script may grant or extend a lock.
-	confirm(ctx context.Context, master *server, forClaim bool) error
+	// far as the restart guard needs that.
+	confirm(ctx context.Context, master *server, req request) error
 
 	// run follows changes until ctx is done, and then closes all servers.
 	run(ctx context.Context)
@@ -50,9 +50,9 @@ func (t singleTopology) masters(context.Context) ([]*server, error) {
 	return []*server{t.server}, nil
 }
 
-func (t singleTopology) confirm(ctx context.Context, _ *server, forClaim bool) error {
-	if forClaim {
-		t.address.await(ctx)
+func (t singleTopology) confirm(ctx context.Context, _ *server, req request) error {
+	if req.isForClaim() {
+		t.address.await(ctx, req.ttl)
 	}
 	return nil
 }
