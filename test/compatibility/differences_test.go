@@ -9,7 +9,12 @@ import (
 
 // differences lists each intended difference from the latest release. The named test fails if it
 // does not find the difference. Empty the list after a release.
-var differences = []difference{}
+var differences = []difference{
+	{"A majority of the Sentinels", "TestDefaultsOnRedis", `grants a lock with one of three Sentinels`},
+	{"A majority of the Sentinels", "TestDefaultsOnRedis", `grants a lock without SENTINEL SENTINELS`},
+	{"A new Redis", "TestDefaultsOnRedis", `the pause of a new server counts from its start`},
+	{"At most once", "TestDefaultsOnRedis", `--at-most-once runs despite the check (eviction|replicas)`},
+}
 
 type difference struct {
 	step string // a heading under "Steps from VERSION" in docs/operate/upgrading.md

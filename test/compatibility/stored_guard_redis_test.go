@@ -83,7 +83,7 @@ func storePause(t *testing.T, old *version, store *stores.Store, lose func(*test
 	t.Helper()
 	writer := serveWithGuard(t, old, store, longGuardSetting)
 	before := clock.BootTime()
-	for _, server := range store.Redis {
+	for _, server := range masters(store) {
 		lose(t, server)
 	}
 	awaitPause(t, writer)
@@ -96,7 +96,7 @@ func serveWithGuard(t *testing.T, v *version, store *stores.Store, settings ...s
 	t.Helper()
 	s := v.start(t, store.Settings(settings...)...)
 	verify.Eventually(t, "each server has the restart guard's keys", func() bool {
-		for _, server := range store.Redis {
+		for _, server := range masters(store) {
 			if len(server.Keys("*#guard*")) == 0 {
 				return false
 			}
@@ -108,8 +108,16 @@ func serveWithGuard(t *testing.T, v *version, store *stores.Store, settings ...s
 	return s
 }
 
+// masters omits the replica of a Sentinel store.
+func masters(store *stores.Store) []*redistest.Server {
+	if store.Kind == stores.Sentinel {
+		return store.Redis[:1]
+	}
+	return store.Redis
+}
+
 func ageGuard(store *stores.Store, d time.Duration) {
-	for _, server := range store.Redis {
+	for _, server := range masters(store) {
 		server.AgeGuard(d)
 	}
 }
