@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -14,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
@@ -28,14 +26,10 @@ var redisOnce struct {
 }
 
 // sharedRedis returns the address of the Redis server for scenarios that do not disrupt it.
-// Its restart guard has ended, so that their first locks are granted at once.
 func sharedRedis(t *testing.T) string {
 	t.Helper()
 	redisOnce.Do(func() {
 		redisOnce.address, redisOnce.err = sharedCluster.startRedis(context.Background(), redisNamespace, "redis", "--save", "")
-		if redisOnce.err == nil {
-			redisOnce.err = sharedCluster.awaitEndOfRestartGuard(context.Background(), redisNamespace, "redis")
-		}
 	})
 	if redisOnce.err != nil {
 		t.Fatal(redisOnce.err)
@@ -94,21 +88,14 @@ func (c *kindCluster) startRedis(ctx context.Context, namespace, name string, ar
 	return fmt.Sprintf("%s.%s.svc.cluster.local:6379", name, namespace), c.awaitReady(ctx, namespace, name, time.Minute)
 }
 
-// awaitEndOfRestartGuard waits until a new Redis has run for longer than the default restart guard.
-func (c *kindCluster) awaitEndOfRestartGuard(ctx context.Context, namespace, name string) error {
-	var info string
-	var err error
-	ended := verify.Poll(2*time.Minute, time.Second, func() bool {
-		info, err = c.execute(ctx, namespace, name, "redis", "/bin/redis-cli", "INFO", "server")
-		_, rest, _ := strings.Cut(info, "uptime_in_seconds:")
-		var seconds int64
-		_, _ = fmt.Sscan(rest, &seconds) // stays 0 after an error
-		return time.Duration(seconds)*time.Second > store.MinDefaultRestartGuard
-	})
-	if !ended {
-		return fmt.Errorf("pod %s/%s did not outlast the restart guard: INFO = %q, %v", namespace, name, info, err)
-	}
-	return nil
+// endFirstPause gives the scenario's key prefix the marker that it would have long after its first
+// use. Otherwise each scenario would wait for the restart guard, until Redis is 10 minutes old.
+func (s *scenario) endFirstPause() {
+	s.Helper()
+	info, err := s.redisCLI(s.ctx(), "INFO", "server")
+	verify.NoError(s.T, err)
+	_, err = s.redisCLI(s.ctx(), "SET", s.prefix()+"#guard", s.submatch(info, `run_id:(\w+)`)+" 30000 1")
+	verify.NoError(s.T, err)
 }
 
 // awaitReady waits until the pod is ready.

@@ -41,6 +41,7 @@ func newScenario(t *testing.T, name string) *scenario {
 	t.Helper()
 	s := getCluster(t).newScenario(t, name)
 	s.redis = sharedRedis(t)
+	s.endFirstPause()
 	return s
 }
 
