@@ -1,12 +1,12 @@
 # A Redis for evaluation. It forgets all locks when it restarts, and the restart guard grants
-# none in its first 30 s. For production, see docs/deploy/production.md.
+# none for 30 s. For production, see docs/deploy/production.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: redis
 spec:
   replicas: 1
-  strategy: {type: Recreate} # two servers could grant the same lock
+  strategy: {type: Recreate} # a second server would not have the locks
   selector:
     matchLabels: {app: redis}
   template:

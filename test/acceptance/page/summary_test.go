@@ -14,7 +14,7 @@ func TestFirstUseOfRedisIsNotShownAsDamage(t *testing.T) {
 	b := newTab(t)
 	b.size(1280, 640, "light")
 	b.open(p, "/")
-	for _, text := range []string{"has started", "lost data", "by itself"} {
+	for _, text := range []string{"has started", "lost data", "by itself in 3"} {
 		b.awaitText("summary", text)
 	}
 	want(b, `document.getElementById("summary").dataset.level`, "warn")
