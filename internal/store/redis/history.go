@@ -2,6 +2,7 @@ package redis
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -22,12 +23,13 @@ type masterHistory struct {
 
 	mu      sync.Mutex
 	current string          // run ID of the master of the latest connection
+	reached clock.Instant   // when that connection was opened
 	seen    map[string]bool // run IDs of all masters so far
 }
 
 // admit records the master of a new connection. info is the result of INFO on that connection. If
 // admit fails, the connection must not be used.
-func (c *connector) admit(ctx context.Context, fresh *conn, client *goredis.Client, info *goredis.Cmd) error {
+func (c *connector) admit(ctx context.Context, fresh *conn, client *goredis.Client, info *goredis.Cmd, serverTime int64) error {
 	text, err := info.Text()
 	if isDenied(err) {
 		c.history.setCurrent(unknown) // without INFO, masters cannot be told apart
@@ -38,8 +40,9 @@ func (c *connector) admit(ctx context.Context, fresh *conn, client *goredis.Clie
 	}
 
 	fresh.runID = parseServerInfo(text, nil).RunID
-	if c.history.isFormer(fresh.runID) {
-		if err := client.Del(ctx, c.config.KeyPrefix+guardMarker, c.config.KeyPrefix+guardIndex).Err(); err != nil {
+	if elsewhere, former := c.history.isFormer(fresh.runID); former {
+		returned := serverTime - clock.BootTime().Sub(elsewhere).Microseconds() // at the earliest
+		if err := c.restartPause(ctx, client, fresh.runID, returned); err != nil {
 			return err
 		}
 	}
@@ -55,10 +58,27 @@ func (c *connector) admit(ctx context.Context, fresh *conn, client *goredis.Clie
 	return nil
 }
 
-func (h *masterHistory) isFormer(runID string) bool {
+// restartPause deletes the guard's keys on a former master, unless a script would find its marker
+// out of date anyway, or another sidecar has restarted the pause since the given time. Idle sidecars
+// would otherwise restart it one after another.
+func (c *connector) restartPause(ctx context.Context, client *goredis.Client, runID string, since int64) error {
+	markerKey := c.config.KeyPrefix + guardMarker
+	text, err := client.Get(ctx, markerKey).Result()
+	if err != nil && !errors.Is(err, goredis.Nil) {
+		return err
+	}
+
+	if m, ok := parseMarker(text); ok && (m.runID != runID || since > 0 && m.since > since) {
+		return nil
+	}
+	return client.Del(ctx, markerKey, c.config.KeyPrefix+guardIndex).Err()
+}
+
+// isFormer also returns when a connection has last led to the other master.
+func (h *masterHistory) isFormer(runID string) (elsewhere clock.Instant, former bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.seen[runID] && runID != h.current
+	return h.reached, h.seen[runID] && runID != h.current
 }
 
 func (h *masterHistory) setCurrent(runID string) (changed bool) {
@@ -74,6 +94,7 @@ func (h *masterHistory) setCurrent(runID string) (changed bool) {
 	}
 	h.seen[runID] = true
 	h.current = runID
+	h.reached = clock.BootTime()
 	return changed
 }
 

@@ -19,7 +19,7 @@ var guardCauses = map[string]store.RestartGuardError{
 	"flush": {Cause: "the guard's keys are missing, and Redis has run FLUSHALL or FLUSHDB; " +
 		"if an application flushes its database, give the locks another one with LOCKSIDECAR_REDIS_DB; " +
 		"in tests, turn the guard off with LOCKSIDECAR_REDIS_RESTART_GUARD=0s"},
-	"deletion": {Cause: "the guard's keys in Redis were evicted or deleted"},
+	"deletion": {Cause: "the guard's keys in Redis were evicted or deleted, or the address has returned to a former server"},
 	"eviction": {Cause: "Redis has evicted keys, which can include held locks"},
 	causeLost:  {Cause: "Redis has evicted or deleted this lock while it was held; other locks are not affected"},
 
@@ -40,9 +40,18 @@ func pauseError(from *server, left time.Duration, cause string) error {
 	pause := guardCauses[cause]
 	pause.Ends = time.Now().Add(left)
 	if from != nil && cause != causeLost {
-		from.pauseEnds.Store(&pause.Ends)
+		from.reportIfEarlier(pause.Ends, from.pauseEnds.Swap(&pause.Ends))
 	}
 	return notExecuted(store.ReasonRecovering, pause)
+}
+
+// reportIfEarlier tells the waiters, which sleep until the announced end of a pause, that it ends
+// earlier, as after an operator has shortened the period.
+func (s *server) reportIfEarlier(ends time.Time, announced *time.Time) {
+	const tolerance = time.Second // for the delays of two replies
+	if announced != nil && announced.Sub(ends) > tolerance {
+		s.revalidate("the restart guard's pause was shortened")
+	}
 }
 
 // guardFields returns the list that ends the reply of the ping or inspect script.

@@ -28,7 +28,8 @@ var (
 	errUnconfirmed = notExecuted(store.ReasonTimeout, store.Advice("no majority of the Sentinels confirms the master: "+whyMajority+
 		"check the network, and that LOCKSIDECAR_REDIS_ADDRS lists exactly the running Sentinels"))
 	errUnconfirmedByPeers = notExecuted(store.ReasonTimeout, store.Advice("no majority of the Sentinels confirms the master: "+whyMajority+
-		"check the network, and list each Sentinel in LOCKSIDECAR_REDIS_ADDRS or make them forget removed ones with SENTINEL RESET"))
+		"check the network, and list each Sentinel in LOCKSIDECAR_REDIS_ADDRS; only if all of them reach each other, "+
+		"make them forget removed ones with SENTINEL RESET"))
 	errPeersDenied = notExecuted(store.ReasonAuthFailed, store.Advice("with fewer than three addresses, only SENTINEL SENTINELS can show that "+
 		"a majority of the Sentinels confirms the master; give the Sentinels' user the permission +sentinel|sentinels, "+
 		"or list each Sentinel in LOCKSIDECAR_REDIS_ADDRS"))
@@ -69,6 +70,7 @@ func (t *sentinelTopology) confirm(ctx context.Context, master *server, req requ
 		maxAge += pollInterval + 2*time.Second
 	}
 
+	t.demand.note()
 	start := clock.BootTime()
 	for {
 		counted := t.counted.next()

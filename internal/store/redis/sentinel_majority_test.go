@@ -9,6 +9,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/locksidecar/locksidecar/internal/base/clock"
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/faultproxy"
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
@@ -92,9 +93,42 @@ func TestOneAddressNeedsASentinelThatHearsFromAMajority(t *testing.T) {
 	group.Sentinels[2].Stop()
 	awaitUnconfirmed(t, s, holder)
 
+	// It then knows no other Sentinel.
+	group.Sentinels[0].Do("SENTINEL", "RESET", group.Name)
+	wantPublicMessage(t, holder.Renew(within(t, time.Second), store.Renewal{TTL: time.Minute}), "no majority")
+
 	group.Sentinels[1].Cont()
 	verify.Eventually(t, "renewals resume", func() bool { return holder.Renew(t.Context(), store.Renewal{TTL: time.Minute}) == nil })
 	group.Sentinels[2].Cont()
+}
+
+func TestRestartedSentinelHasHeardFromNoOther(t *testing.T) {
+	t.Parallel()
+	group := redistest.SentinelConfig{Replicas: 1}.StartSentinel(t)
+	for _, sentinel := range group.Sentinels[1:] {
+		sentinel.Stop()
+		defer sentinel.Cont()
+	}
+	group.Sentinels[0].Restart()
+
+	s := open(t, Config{Kind: Sentinel, RestartGuard: time.Hour}, group.Sentinels[0])
+	wantPublicMessage(t, s.Ping(within(t, 2*time.Second)), "no majority")
+}
+
+func TestProbeOfAnIdleStoreGetsItsConfirmation(t *testing.T) {
+	t.Parallel()
+	s := open(t, Config{Kind: Sentinel, RestartGuard: time.Hour}, redistest.StartLoneSentinel(t, redistest.Start(t).Addr(), 0))
+	mustCheckGuards(t, s)
+
+	topology := s.topology.(*sentinelTopology)
+	for _, use := range []*activity{&s.activity, &topology.demand} {
+		use.last.Store(int64(clock.BootTime().Add(-idleAfter)))
+	}
+	verify.Eventually(t, "the confirmation is old", func() bool {
+		_, confirmed, _ := topology.confirmation()
+		return clock.BootTime().Sub(confirmed) > idleAfter
+	})
+	mustCheckGuards(t, s)
 }
 
 // The first Sentinel keeps its connection when the Service stops leading to it.
@@ -196,7 +230,7 @@ func TestSilenceOfThePeers(t *testing.T) {
 		for _, ms := range test.helloMS {
 			others = append(others, []any{"last-hello-message", strconv.Itoa(ms)})
 		}
-		got := parsePeers(goredis.NewCmdResult(others, nil))
+		got := new(sentinelTopology).parsePeers(goredis.NewCmdResult(others, nil), nil)
 		verify.Equal(t, fmt.Sprint("the silence with ", test.helloMS), got, peers{known: true, silence: fromMillis(test.wantMS)})
 	}
 }

@@ -2,7 +2,6 @@ package redis
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -38,8 +37,8 @@ type peers struct {
 	silence time.Duration
 }
 
-// parsePeers parses the reply to SENTINEL SENTINELS.
-func parsePeers(reply *goredis.Cmd) peers {
+// parsePeers parses the replies to SENTINEL SENTINELS and SENTINEL MASTER.
+func (t *sentinelTopology) parsePeers(reply *goredis.Cmd, details any) peers {
 	others, err := reply.Slice()
 	if err != nil {
 		return peers{denied: isDenied(err)}
@@ -47,21 +46,40 @@ func parsePeers(reply *goredis.Cmd) peers {
 
 	silences := []time.Duration{0} // of this Sentinel
 	for _, other := range others {
-		ms, err := strconv.ParseInt(parsePairs(other)["last-hello-message"], 10, 64)
-		silence := fromMillis(ms)
-		if err != nil || ms < 0 {
-			silence = duration.Forever / 2
-		}
-		silences = append(silences, silence)
+		silences = append(silences, silenceOf(parsePairs(other)))
 	}
 	slices.Sort(silences)
 
 	// An election needs more than half of the Sentinels, so half of them are enough to prevent it.
-	return peers{known: true, silence: silences[(len(silences)-1)/2]}
+	needed := (len(silences) + 1) / 2
+
+	// A Sentinel that is reset or recreated in a partition knows no others. The quorum tells that from
+	// a removal of Sentinels. It is not enough alone, because a single Sentinel can have any quorum.
+	most := max(t.mostPeers.Load(), int64(needed))
+	t.mostPeers.Store(most)
+	needed = max(needed, min(int(most), parseCount(parsePairs(details)["quorum"])))
+	if needed > len(silences) {
+		return peers{known: true, silence: neverHeard}
+	}
+	return peers{known: true, silence: silences[needed-1]}
+}
+
+const neverHeard = duration.Forever / 2
+
+// silenceOf returns the time since a peer's last message. At its start, a Sentinel sets all times of
+// a known peer as if that had just replied, and had at once been pinged again.
+func silenceOf(peer map[string]string) time.Duration {
+	const sameMomentMS = 10
+	hello := parseCount(peer["last-hello-message"])
+	unanswered := parseCount(peer["last-ping-sent"])
+	if hello < 0 || unanswered > 0 && parseCount(peer["last-ok-ping-reply"])-unanswered < sameMomentMS {
+		return neverHeard
+	}
+	return fromMillis(int64(hello))
 }
 
 // needsAnotherSentinel reports whether the next poll should use a new connection. Behind a Service,
 // that can lead to a Sentinel that works, and is not cut off from the others.
 func (t *sentinelTopology) needsAnotherSentinel(b ballot) bool {
-	return t.config.countsPeers() && !t.activity.idle() && (b.err != nil || b.peers.silence > maxHealthySilence)
+	return t.config.countsPeers() && !t.demand.idle() && (b.err != nil || b.peers.silence > maxHealthySilence)
 }

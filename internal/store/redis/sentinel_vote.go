@@ -28,7 +28,7 @@ func (t *sentinelTopology) requestBallot(ctx context.Context, sentinel *server, 
 
 	// The peers come first, so that the address includes what their messages have said.
 	var others *goredis.Cmd
-	if t.config.countsPeers() && !t.activity.idle() {
+	if t.config.countsPeers() && !t.demand.idle() {
 		others = pipe.Do(ctx, "sentinel", "sentinels", name)
 	}
 
@@ -53,7 +53,7 @@ func (t *sentinelTopology) requestBallot(ctx context.Context, sentinel *server, 
 		b.vote, b.err = parseVote(address.Val(), details.Val())
 	}
 	if others != nil {
-		b.peers = parsePeers(others)
+		b.peers = t.parsePeers(others, details.Val())
 	}
 	return b
 }

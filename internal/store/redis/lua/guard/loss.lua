@@ -1,11 +1,16 @@
 -- This file decides whether the server may have lost locks that the index does not show, and when.
 
+-- has_lost_index tells a missing index from one that no script has created yet.
+local function has_lost_index(caller, state, server)
+  return state.index_missing and (state.version or caller.seen_run_id == server.run_id)
+end
+
 -- is_outdated reports whether the server may have lost data since the marker was written. A flush
 -- removes the marker, and a restart or failover changes the run ID. A master that was demoted and
 -- promoted again keeps its run ID, but not its replication ID.
 local function is_outdated(caller, marker, state, server)
   return marker.run_id ~= server.run_id
-    or state.index_missing and state.version
+    or has_lost_index(caller, state, server)
     or server.previous_replid and not server.unchanged and server.previous_replid ~= redis.call('GET', caller.key .. ':of')
     or math.max(marker.since, state.noticed_at) > now -- the clock has stepped back
 end
@@ -16,7 +21,7 @@ end
 local function latest_loss(caller, marker, state, server)
   local history = read_history()
   local had_marker = state.run_id == server.run_id or caller.seen_run_id == server.run_id
-  local keys_missing = marker.text == '' or state.index_missing and state.version
+  local keys_missing = marker.text == '' or has_lost_index(caller, state, server)
 
   if history.flushed and marker.text == '' and not state.replid then
     return now, FLUSH

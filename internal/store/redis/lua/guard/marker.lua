@@ -36,8 +36,8 @@ local function restore_evicted_marker(caller, marker, state, server)
   local proven = index_key and state.version and server.unchanged and not state.index_missing
   if marker.text == '' and proven and has_evicted() then
     marker.run_id = server.run_id
-    marker.period = math.max(caller.own_period, caller.adopted_period)
-    marker.since = state.version + 0 -- the lost marker's time was no later
+    marker.period = state.period + 0
+    marker.since = state.since + 0
     save_marker(caller.key, marker, server)
   end
 end
@@ -59,12 +59,12 @@ local function update_marker(caller, marker, state, server)
   since = pause_start(caller, since, period, state, server)
 
   local changed = outdated or since ~= marker.since or period ~= marker.period
+  marker.since = since
+  marker.period = period
   if changed or state.changed then
-    save_state(caller.key, state, server)
+    save_state(caller.key, state, marker, server)
   end
   if changed then
-    marker.since = since
-    marker.period = period
     save_marker(caller.key, marker, server)
   end
 end

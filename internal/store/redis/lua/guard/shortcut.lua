@@ -34,6 +34,8 @@ end
 --
 -- Both are read for each grant, because a promotion, a flush or a grant of 0.10.0 can happen
 -- between any two commands. A master gets a new replication ID at every start and promotion.
+--
+-- The state starts with the 40 digits of that ID, an F and the 16 digits of the version.
 local state_text = index_key and redis.pcall('GET', string.sub(index_key, 1, -5) .. 'state') -- replaces 'held'
 local same_version = type(state_text) == 'string' and string.sub(state_text, 42, 57) == string.sub(ARGV[4], 2, 17)
 local info_text = same_version and redis.pcall('INFO', 'replication')
@@ -47,7 +49,7 @@ if unchanged and ttl then
       held_index().trim()
     end
     return nil, true
-  elseif added == 2 then
+  elseif added == 2 then -- the index was missing, which the full check must see
     redis.call('DEL', index_key)
   end
 end

@@ -1,24 +1,27 @@
--- The state is '<replication ID>F<version>F<indexed since>F<cause> <run ID> <evicted keys>
--- <evicted at> <noticed at>'. Its times are µs:
+-- The state is '<replication ID><more> <run ID> <evicted keys> <evicted at> <noticed at>'. <more> is
+-- six numbers, each after an F, from the version to the cause. Times are µs, or 0 for never:
 --
 --   version        when the state or the marker last changed
---   indexed since  the index has every lock that was granted or renewed since then
+--   index created  when the index was new, unless the server had evicted nothing by then
+--   old until      until when a sidecar of 0.10.0 may grant or renew locks
+--   period, since  a copy of the marker's
 --   cause          of the marker's pause: a position in CAUSES, or 0 if it is unknown
 --   evicted at     when a script last found another number of evicted keys
 --   noticed at     when a script last found the marker out of date
 --
 -- Version 0.10.0 keeps no index. It takes the whole first word for an outdated replication ID, and
--- replaces it. A state without F therefore shows that such a sidecar is running.
+-- replaces it. A state without <more> therefore shows that such a sidecar is running.
 
 local CAUSES = {'start', 'failover', 'flush', 'deletion'}
 local START, FAILOVER, FLUSH, DELETION = 1, 2, 3, 4
 
 local function parse_state(text)
   local replid, more, run_id, evicted, evicted_at, noticed_at = string.match(text, '^([0-9a-f]+)(%x*) (%x+) (%d+) (%d+) (%d+)$')
-  local version, indexed_since, cause = string.match(more or '', '^F(%d+)F(%d+)F(%d)$')
+  local version, index_created, old_until, period, since, cause = string.match(more or '', '^F(%d+)F(%d+)F(%d+)F(%d+)F(%d+)F(%d)$')
   return {
     replid = replid, run_id = run_id, evicted = evicted, evicted_at = (evicted_at or 0) + 0, noticed_at = (noticed_at or 0) + 0,
-    version = version, indexed_since = (indexed_since or 0) + 0, cause = (cause or 0) + 0,
+    version = version, index_created = (index_created or 0) + 0, old_until = (old_until or 0) + 0,
+    period = period, since = since, cause = (cause or 0) + 0,
   }
 end
 
@@ -26,14 +29,15 @@ end
 -- Such a sidecar leaves its trace at each grant, but only every 2 s while it renews.
 local function check_index(state)
   local TRACE_GAP_US = 10000000
-  state.index_missing = not index.exists()
+  if state.replid and not state.version or state.old_until > now + TRACE_GAP_US then -- or the clock has stepped back
+    state.changed = true
+    state.old_until = now + TRACE_GAP_US
+  end
 
-  if state.replid and not state.version or state.indexed_since > now + TRACE_GAP_US then -- or the clock has stepped back
+  state.index_missing = not index.exists()
+  if state.index_missing or not state.replid or state.index_created > now then
     state.changed = true
-    state.indexed_since = now + TRACE_GAP_US
-  elseif state.index_missing or not state.replid then
-    state.changed = true
-    state.indexed_since = math.max(state.indexed_since, now)
+    state.index_created = now
   end
 end
 
@@ -56,16 +60,35 @@ local function update_state(state, marker, server)
   end
 
   -- Unless a key was evicted, a new index lacks only locks that the marker's pause covers.
-  if state.indexed_since == now and server.evicted == '0' then
-    state.indexed_since = 0
+  if state.index_created == now and server.evicted == '0' then
+    state.index_created = 0
   end
 end
 
-local function save_state(key, state, server)
+-- outrank_cache uses the new keys of the guard. allkeys-lfu would otherwise evict them before any
+-- entry that is read a few times, and so restart the pause before it ends. This takes a few
+-- milliseconds, and with Redis's defaults lasts for about 15 minutes without further use.
+local function outrank_cache(key)
+  local READS = 2000
+  local memory = redis.pcall('INFO', 'memory')
+  if type(memory) == 'string' and string.find(memory, 'maxmemory_policy:allkeys-lfu', 1, true) then
+    for _ = 1, READS do
+      redis.call('GET', key .. ':state')
+      index.exists()
+    end
+  end
+end
+
+local function save_state(key, state, marker, server)
   state.version = string.format('%.0f', now)
-  redis.call('SET', key .. ':state', string.format('%sF%sF%.0fF%d %s %s %.0f %.0f', server.replid, state.version,
-    state.indexed_since, state.cause, server.run_id, state.evicted, state.evicted_at, state.noticed_at))
+  redis.call('SET', key .. ':state', string.format('%sF%sF%.0fF%.0fF%.0fF%.0fF%d %s %s %.0f %.0f',
+    server.replid, state.version, state.index_created, state.old_until, marker.period, marker.since, state.cause,
+    server.run_id, state.evicted, state.evicted_at, state.noticed_at))
+
   if state.index_missing then
     redis.call('ZADD', index_key, '0', '')
+  end
+  if index_key and (state.index_missing or not state.replid) then
+    outrank_cache(key)
   end
 end

@@ -19,7 +19,7 @@ if index_key then
   check_index(state)
 end
 local function index_is_complete(period)
-  return index_key and state.indexed_since <= now - period * 1000
+  return index_key and math.max(state.index_created, state.old_until) <= now - period * 1000
 end
 local longest = math.max(marker.period, caller.own_period, caller.adopted_period)
 
@@ -29,28 +29,29 @@ if not server then
 end
 update_marker(caller, marker, state, server)
 
--- pause_since returns the refusal if the period that began at a time has not ended.
-local function pause_since(since, cause)
-  local left = math.ceil((since - now) / 1000) + marker.period
-  return left > 0 and {id, now, 'paused', left, cause} or nil
+-- The latest reason for a pause decides.
+local since = marker.since + (server.previous_replid and caller.lag * 1000 or 0)
+local cause = CAUSES[state.cause] or ''
+if server.evicted then
+  local evicted_at = index_key and math.min(state.evicted_at, math.max(state.index_created, state.old_until)) or state.evicted_at
+  if evicted_at >= since then
+    since = evicted_at
+    cause = not index_key and 'evicting_on_cluster' or state.old_until > now and 'evicting_beside_old' or 'eviction'
+  end
 end
 
-local refusal = pause_since(marker.since + (server.previous_replid and caller.lag * 1000 or 0), CAUSES[state.cause] or '')
-if server.evicted and (not index_key or state.indexed_since > now) then
-  refusal = pause_since(state.evicted_at, index_key and 'evicting_beside_old' or 'evicting_on_cluster') or refusal
-elseif server.evicted and math.min(state.evicted_at, state.indexed_since) >= marker.since then
-  refusal = pause_since(math.min(state.evicted_at, state.indexed_since), 'eviction') or refusal
-end
-if refusal then
-  return refusal, marker.text
+local paused_ms = math.ceil((since - now) / 1000) + marker.period
+if paused_ms > 0 then
+  return {id, now, 'paused', paused_ms, cause}, marker.text
 end
 
--- An incomplete index also has wrong entries, because 0.10.0 removes none when it releases a lock.
-local complete = index_is_complete(marker.period)
-local version = complete and server.replid ~= NO_ID and state.version
+local version = index_is_complete(marker.period) and server.replid ~= NO_ID and state.version
+
+-- Version 0.10.0 removes no entry when it releases a lock, so the entries prove nothing beside it.
+local trusts_index = state.old_until <= now - marker.period * 1000
 
 -- A lost lock cannot be renewed, so its validity ends within the period, whatever its TTL.
-local left = complete and index.lost_ttl() or 0
+local left = trusts_index and index.lost_ttl() or 0
 if left > marker.period then
   left = marker.period
   index.add(left)
