@@ -1,8 +1,12 @@
 -- This file decides whether the server may have lost locks that the index does not show, and when.
 
+local function may_be_accepted_eviction(caller)
+  return caller.accepts_eviction and has_evicted()
+end
+
 -- has_lost_index tells a missing index from one that no script has created yet.
 local function has_lost_index(caller, state, server)
-  return state.index_missing and (state.version or caller.seen_run_id == server.run_id)
+  return state.index_missing and (state.version or caller.seen_run_id == server.run_id) and not may_be_accepted_eviction(caller)
 end
 
 -- is_outdated reports whether the server may have lost data since the marker was written. A flush
@@ -25,7 +29,7 @@ local function latest_loss(caller, marker, state, server)
 
   if history.flushed and marker.text == '' and not state.replid then
     return now, FLUSH
-  elseif had_marker and keys_missing and not (caller.accepts_eviction and has_evicted()) then
+  elseif had_marker and keys_missing and not may_be_accepted_eviction(caller) then
     return now, DELETION
   elseif server.previous_replid then
     return now, FAILOVER
