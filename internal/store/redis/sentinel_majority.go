@@ -28,8 +28,8 @@ var (
 	errUnconfirmed = notExecuted(store.ReasonTimeout, store.Advice("no majority of the Sentinels confirms the master: "+whyMajority+
 		"check the network, and that LOCKSIDECAR_REDIS_ADDRS lists exactly the running Sentinels"))
 	errUnconfirmedByPeers = notExecuted(store.ReasonTimeout, store.Advice("no majority of the Sentinels confirms the master: "+whyMajority+
-		"check the network, and list each Sentinel in LOCKSIDECAR_REDIS_ADDRS; only if all of them reach each other, "+
-		"make them forget removed ones with SENTINEL RESET"))
+		"check the network and the Sentinels, and list each of them in LOCKSIDECAR_REDIS_ADDRS; "+
+		"see docs/deploy/stores/redis.md#sentinel"))
 	errPeersDenied = notExecuted(store.ReasonAuthFailed, store.Advice("with fewer than three addresses, only SENTINEL SENTINELS can show that "+
 		"a majority of the Sentinels confirms the master; give the Sentinels' user the permission +sentinel|sentinels, "+
 		"or list each Sentinel in LOCKSIDECAR_REDIS_ADDRS"))
