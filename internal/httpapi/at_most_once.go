@@ -12,14 +12,22 @@ const serverInUse = "(first read docs/deploy/stores/redis.md#a-server-that-is-al
 
 // recordRisks says for each check why it refuses a run. No advice enables the append-only file on
 // the present server, because that can erase its data.
-var recordRisks = map[string]string{
-	diagnosis.CheckPersistence: "a Redis with an append-only file, because a restart would forget that the run has started; " +
-		"move the locks to a server that has one or to another store " + serverInUse,
-	diagnosis.CheckEviction: "a Redis with maxmemory-policy noeviction, because an eviction would forget that the run has started; " +
-		"move the locks to such a server or to another store " + serverInUse,
-	diagnosis.CheckReplicas: "a store that waits for its replicas, because a failover could forget that the run has started; " +
-		"set LOCKSIDECAR_REDIS_MIN_REPLICAS on Redis (first read docs/deploy/stores/redis.md#replica-acknowledgement) " +
-		"or synchronous_standby_names on PostgreSQL (first read docs/deploy/stores/postgres.md#restart-guard)",
+var recordRisks = map[string]struct{ need, costOfAccepting string }{
+	diagnosis.CheckPersistence: {
+		need: "a Redis with an append-only file, because a restart would forget that the run has started; " +
+			"move the locks to a server that has one or to another store " + serverInUse,
+	},
+	diagnosis.CheckEviction: {
+		need: "a Redis with maxmemory-policy noeviction, because an eviction would forget that the run has started; " +
+			"move the locks to such a server or to another store " + serverInUse,
+		costOfAccepting: ", which on Cluster or with an allkeys policy also lets an evicted lock have two holders",
+	},
+	diagnosis.CheckReplicas: {
+		need: "a store that waits for its replicas, because a failover could forget that the run has started; " +
+			"set synchronous_standby_names on PostgreSQL, remove the replicas of Redlock, or on another Redis " +
+			"set LOCKSIDECAR_REDIS_MIN_REPLICAS (first read docs/deploy/stores/redis.md#replica-acknowledgement)",
+		costOfAccepting: ", which on PostgreSQL also turns the restart guard off",
+	},
 }
 
 // isAtMostOnce reports whether the requested lock is to become a done record before its work
@@ -44,5 +52,7 @@ func (h *handler) checkAtMostOnce(ctx context.Context, grant locker.Status) erro
 	case err != nil:
 		return err
 	}
-	return rejectf("unsupported", "--at-most-once needs %s, or accept the risk by adding %s to LOCKSIDECAR_ACCEPTED_CHECKS", recordRisks[check], check)
+	risk := recordRisks[check]
+	return rejectf("unsupported", "--at-most-once needs %s, or accept the risk by adding %s to LOCKSIDECAR_ACCEPTED_CHECKS%s",
+		risk.need, check, risk.costOfAccepting)
 }

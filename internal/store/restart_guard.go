@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"strings"
 	"time"
 )
 
@@ -23,7 +24,7 @@ func DefaultRestartGuard(defaultTTL time.Duration) time.Duration {
 
 // DescribeMaxValidity explains why a lock with a longer TTL has ended in an outage.
 func DescribeMaxValidity(period time.Duration) string {
-	return "the restart guard limits each validity to " + period.String() + ", whatever the TTL; to outlast a longer outage, " +
+	return "the restart guard limits each validity to " + formatDuration(period) + ", whatever the TTL; to outlast a longer outage, " +
 		"raise the sidecar's LOCKSIDECAR_DEFAULT_TTL, up to 2m, or on Redis its LOCKSIDECAR_REDIS_RESTART_GUARD"
 }
 
@@ -57,7 +58,7 @@ func (e RestartGuardError) SecondsLeft() time.Duration {
 
 // Error describes the pause with the time that remains now.
 func (e RestartGuardError) Error() string {
-	left := e.SecondsLeft().String()
+	left := formatDuration(e.SecondsLeft())
 	if e.MayRestart {
 		return e.Cause + "; the pause ends in " + left + " at the earliest"
 	}
@@ -77,4 +78,9 @@ func (e RestartGuardError) causeSuffix() string {
 		return ""
 	}
 	return "; " + e.Cause
+}
+
+// formatDuration omits units that are zero, as in the settings.
+func formatDuration(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
