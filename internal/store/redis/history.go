@@ -23,7 +23,7 @@ type masterHistory struct {
 
 	mu      sync.Mutex
 	current string          // run ID of the master of the latest connection
-	reached clock.Instant   // when that connection was opened
+	reached clock.Instant   // when that connection was opened, or that master last showed a new pause
 	seen    map[string]bool // run IDs of all masters so far
 }
 
@@ -74,7 +74,7 @@ func (c *connector) restartPause(ctx context.Context, client *goredis.Client, ru
 	return client.Del(ctx, markerKey, c.config.KeyPrefix+guardIndex).Err()
 }
 
-// isFormer also returns when a connection has last led to the other master.
+// isFormer also returns when the address is last known to have led to the other master.
 func (h *masterHistory) isFormer(runID string) (elsewhere clock.Instant, former bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -96,6 +96,17 @@ func (h *masterHistory) setCurrent(runID string) (changed bool) {
 	h.current = runID
 	h.reached = clock.BootTime()
 	return changed
+}
+
+// noteNewPause records a sign that the address has left a master and returned to it, which an idle
+// store's connections do not show.
+func (h *masterHistory) noteNewPause(runID string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if runID == h.current {
+		h.reached = clock.BootTime()
+	}
 }
 
 // noteUse records a successful request of a claim. Replies can overtake each other.
