@@ -1,7 +1,8 @@
 -- This file decides whether the server may have lost locks that the index does not show, and when.
 
+-- The guard's keys have no TTL, so a 'volatile' policy keeps them.
 local function may_be_accepted_eviction(caller)
-  return caller.accepts_eviction and has_evicted()
+  return caller.accepts_eviction and has_evicted() and has_policy('allkeys')
 end
 
 -- has_lost_index tells a missing index from one that no script has created yet.

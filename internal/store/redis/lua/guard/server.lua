@@ -19,6 +19,11 @@ local function has_evicted()
   return (read_evictions() or '0') ~= '0'
 end
 
+local function has_policy(prefix)
+  local memory = redis.pcall('INFO', 'memory')
+  return type(memory) == 'string' and string.find(memory, 'maxmemory_policy:' .. prefix, 1, true)
+end
+
 -- read_server returns the server's IDs, and its evictions if they count. Otherwise it returns nil
 -- and an error.
 local function read_server(state, counts_evictions)

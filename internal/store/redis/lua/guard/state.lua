@@ -70,8 +70,7 @@ end
 -- milliseconds, and with Redis's defaults lasts for about 15 minutes without further use.
 local function outrank_cache(key)
   local READS = 2000
-  local memory = redis.pcall('INFO', 'memory')
-  if type(memory) == 'string' and string.find(memory, 'maxmemory_policy:allkeys-lfu', 1, true) then
+  if has_policy('allkeys-lfu') then
     for _ = 1, READS do
       redis.call('GET', key .. ':state')
       index.exists()
