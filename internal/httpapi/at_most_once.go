@@ -24,7 +24,7 @@ var recordRisks = map[string]struct{ need, costOfAccepting string }{
 	},
 	diagnosis.CheckReplicas: {
 		need: "a store that waits for its replicas, because a failover could forget that the run has started; " +
-			"set synchronous_standby_names on PostgreSQL, remove the replicas of Redlock, or on another Redis " +
+			"set synchronous_standby_names on PostgreSQL, remove the replicas of Redlock, or with Redis in any other mode " +
 			"set LOCKSIDECAR_REDIS_MIN_REPLICAS (first read docs/deploy/stores/redis.md#replica-acknowledgement)",
 		costOfAccepting: ", which on PostgreSQL also turns the restart guard off",
 	},
