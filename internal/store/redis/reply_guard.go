@@ -9,6 +9,9 @@ import (
 
 const orAcceptEviction = ", or accept two holders after an eviction with LOCKSIDECAR_ACCEPTED_CHECKS=eviction"
 
+const flushAdvice = "; if an application flushes its database, give the locks another one with LOCKSIDECAR_REDIS_DB; " +
+	"in tests, turn the guard off with LOCKSIDECAR_REDIS_RESTART_GUARD=0s"
+
 // causeLost is the one cause that pauses a single lock.
 const causeLost = "lost"
 
@@ -16,13 +19,12 @@ const causeLost = "lost"
 var guardCauses = map[string]store.RestartGuardError{
 	"start":    {Cause: "Redis has restarted, or is new to these locks"},
 	"failover": {Cause: "Redis has failed over, or has restarted with the data of a replicated server"},
-	"flush": {Cause: "the guard's keys are missing, and Redis has run FLUSHALL or FLUSHDB; " +
-		"if an application flushes its database, give the locks another one with LOCKSIDECAR_REDIS_DB; " +
-		"in tests, turn the guard off with LOCKSIDECAR_REDIS_RESTART_GUARD=0s"},
+	"flush":    {Cause: "the guard's keys are missing, and Redis has run FLUSHALL or FLUSHDB" + flushAdvice},
 	"deletion": {Cause: "the guard's keys in Redis were evicted or deleted, or the address has returned to a former server"},
 	"eviction": {Cause: "Redis has evicted keys, which can include held locks"},
 	causeLost:  {Cause: "Redis has evicted or deleted this lock while it was held; other locks are not affected"},
 
+	"flush_or_eviction": {Cause: "the guard's keys are missing, and Redis has evicted keys, and has run FLUSHALL or FLUSHDB" + flushAdvice},
 	"evicting_on_cluster": {
 		Cause: "Redis has evicted keys, which can include held locks; on Cluster, each eviction pauses all new locks of that master; " +
 			"give the locks a server that evicts nothing" + orAcceptEviction,

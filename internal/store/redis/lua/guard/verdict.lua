@@ -34,7 +34,10 @@ local since = marker.since + (server.previous_replid and caller.lag * 1000 or 0)
 local cause = CAUSES[state.cause] or ''
 if server.evicted then
   local evicted_at = index_key and math.min(state.evicted_at, math.max(state.index_created, state.old_until)) or state.evicted_at
-  if evicted_at > since then
+  local with_marker = evicted_at == since and has_policy('allkeys') -- the guard's own keys may be evicted
+  if with_marker and state.cause == FLUSH then
+    cause = 'flush_or_eviction'
+  elseif with_marker or evicted_at > since then
     since = evicted_at
     cause = not index_key and 'evicting_on_cluster' or state.old_until > now and 'evicting_beside_old' or 'eviction'
   end
