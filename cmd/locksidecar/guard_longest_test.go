@@ -175,10 +175,15 @@ func TestRestartGuardIsRolledBackAndShortened(t *testing.T) {
 		})
 		g.awaitPeriod(2 * time.Hour)
 
-		// Only the first sidecar sees this value, which it replaces.
+		// Only the first sidecar sees this value, which it replaces. A probe between two of Redlock's
+		// SETs shortens the guard on some servers only, and can adopt the longer one again.
 		g.do("SET", "lock:#guard", "off")
+		g.awaitPeriod(time.Hour)
 		for _, p := range []pod{a, b} {
-			p.Await("the restart guard was shortened")
+			verify.Eventually(t, "the sidecar obeys the shorter guard", func() bool {
+				log := p.Stdout.String() + p.Stderr.String()
+				return strings.LastIndex(log, "the restart guard was shortened") > strings.LastIndex(log, twoHoursAdvice)
+			})
 			p.want(503, "store_recovering", "POST paused")
 		}
 		a.want(200, "held", "GET k")
