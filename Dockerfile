@@ -1,9 +1,9 @@
 # Builds the image from source. make image builds the same image from a locally
 # compiled binary (release/oci), without pulling a base image.
 #
-# exec and the hook of release-on-exit inherit the application's GODEBUG, and Go refuses to start
-# with a value that it has removed. Before you change the Go version, add its removed values
-# (https://go.dev/doc/godebug#history) to docs/compatibility.md#go, and write an upgrade step.
+# exec inherits the application's GODEBUG, and Go refuses to start with a value that it has removed.
+# Before you change the Go version, add its removed values (https://go.dev/doc/godebug#history)
+# to docs/compatibility.md#go, and write an upgrade step.
 #
 # The GitHub workflow reads its Go version from the next line. It names no patch release, so that
 # each build gets the newest security fixes. The tested versions in

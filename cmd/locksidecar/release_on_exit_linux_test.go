@@ -22,15 +22,15 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// A PID namespace stands for a container. The sidecar cannot see who sends a request, so the
-// tests send the container's requests themselves.
+// A PID namespace stands for a container. It has the sidecar's cgroup, so all origins are unknown,
+// and the tests send the container's requests themselves. See also origin_linux_test.go.
 
 const (
 	releaseOnExit = "RELEASE_ON_EXIT=true"
 	inMemory      = "REDIS_MODE=memory"
 )
 
-// container runs its hook when the test tells it to.
+// container runs its hook and other commands when the test tells it to.
 type container struct {
 	*sidecartest.Process
 	t     *testing.T
@@ -38,6 +38,12 @@ type container struct {
 }
 
 func (p pod) startContainer(t *testing.T, settings ...string) container {
+	t.Helper()
+	return p.launchContainer(t, nil, `exec sh -c "$SCRIPT"`, settings...)
+}
+
+// launchContainer takes an entrypoint that runs $SCRIPT. The cgroup is optional.
+func (p pod) launchContainer(t *testing.T, cgroup *sidecartest.Cgroup, entrypoint string, settings ...string) container {
 	t.Helper()
 	program, args := sidecartest.ContainerArgs("true")
 	if output, err := sidecartest.Isolate(exec.Command(program, args...)).CombinedOutput(); err != nil {
@@ -48,9 +54,13 @@ func (p pod) startContainer(t *testing.T, settings ...string) container {
 	earlier := clock.BootTime()
 	verify.Eventually(t, "the start time has advanced", func() bool { return clock.BootTime().Sub(earlier) > 11*time.Millisecond })
 
-	program, args = sidecartest.ContainerArgs(`sleep 600 & echo started
-		while read n && [ "$n" != exit ]; do output=$(locksidecar release-on-exit 2>&1); echo "hook $n: $?" $output; done`)
+	program, args = sidecartest.ContainerArgs(entrypoint)
 	cmd := sidecartest.Isolate(sidecartest.Command(t, program, append(settings, "URL="+p.URL), args...))
+	cmd.Env = append(cmd.Env, `SCRIPT=exec 3>&1; sleep 600 & echo started
+		while read n command && [ "$n" != exit ]; do output=$(eval "$command" 2>&1); echo "command $n: $?" $output; done`)
+	if cgroup != nil {
+		cgroup.Add(cmd)
+	}
 	stdin, err := cmd.StdinPipe()
 	verify.NoError(t, err)
 
@@ -59,18 +69,25 @@ func (p pod) startContainer(t *testing.T, settings ...string) container {
 	return c
 }
 
+// execute returns a command's exit code and its output on one line.
+func (c container) execute(command string) (code, output string) {
+	c.t.Helper()
+	n := strings.Count(c.Stdout.String(), "\n")
+	fmt.Fprintln(c.stdin, n, command)
+
+	prefix := fmt.Sprintf("command %d: ", n)
+	code, output, _ = strings.Cut(strings.TrimSpace(strings.TrimPrefix(c.Await(prefix), prefix)), " ")
+	return code, output
+}
+
 // hookOutput runs the hook once, which must exit with 0.
 func (c container) hookOutput() string {
 	c.t.Helper()
-	n := strings.Count(c.Stdout.String(), "\n")
-	fmt.Fprintln(c.stdin, n)
-
-	line := c.Await(fmt.Sprintf("hook %d: ", n))
-	output, ok := strings.CutPrefix(line, fmt.Sprintf("hook %d: 0", n))
-	if !ok {
-		c.t.Fatalf("got %q, want the exit code 0", line)
+	code, output := c.execute("locksidecar release-on-exit")
+	if code != "0" {
+		c.t.Fatalf("the hook exited with %s: %s", code, output)
 	}
-	return strings.TrimSpace(output)
+	return output
 }
 
 // awaitHook repeats the hook until its output has the given error, or is empty if there is none.
