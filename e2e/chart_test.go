@@ -146,7 +146,7 @@ func TestChartLifecycle(t *testing.T) {
 	for _, name := range []string{"before", "first"} {
 		pod := s.pod(name)
 		for _, status := range append(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses...) {
-			if status.RestartCount != 0 || (status.State.Running == nil && status.Name != "locksidecar-bin") {
+			if status.RestartCount != 0 || status.State.Running == nil {
 				t.Errorf("container %s of pod %s: status = %+v, want running without restarts", status.Name, name, status)
 			}
 		}

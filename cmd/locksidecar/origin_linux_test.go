@@ -45,7 +45,8 @@ func (p injectedPod) startHooked(t *testing.T, name string) container {
 func (p pod) startInCgroup(t *testing.T) container {
 	t.Helper()
 	cgroup := sidecartest.NewCgroup(t)
-	return p.launchContainer(t, &cgroup, `mount -t tmpfs -o ro none /sys/fs/cgroup && exec setpriv --bounding-set -sys_admin sh -c "$SCRIPT"`)
+	return p.launchContainer(t, &cgroup, `findmnt -lno TARGET -t cgroup2 | xargs -n 1 mount -o remount,bind,ro &&
+		exec setpriv --bounding-set -sys_admin sh -c "$SCRIPT"`)
 }
 
 // run returns how long a command took, which must succeed.

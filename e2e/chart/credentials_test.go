@@ -63,7 +63,7 @@ func TestPasswordFromVolume(t *testing.T) {
 		"PostgreSQL with a password": {postgres().with("store.postgres.passwordKey", "password"), "POSTGRES"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sidecar := installed(t, tt.v).admittedSidecar(t, tokenPod(t))
+			sidecar := installed(t, tt.v).admittedSidecar(t, withoutExitHook(tokenPod(t)))
 
 			got := slices.DeleteFunc(slices.Clone(sidecar.Env), func(e corev1.EnvVar) bool { return !strings.HasSuffix(e.Name, "_PASSWORD_FILE") })
 			want := []corev1.EnvVar{{Name: "LOCKSIDECAR_" + tt.store + "_PASSWORD_FILE", Value: "/etc/locksidecar/volume/password"}}
@@ -74,7 +74,7 @@ func TestPasswordFromVolume(t *testing.T) {
 				t.Errorf("mounts = %+v, want %+v", sidecar.VolumeMounts, tokenMount)
 			}
 
-			library := libraryPod(t, tt.v.with("volume", "token").with("passwordFile", "password")).Spec.InitContainers[0]
+			library := withSidecar(t, pod(t, ""), tt.v.with("volume", "token").with("passwordFile", "password")).Spec.InitContainers[0]
 			if diff := cmp.Diff(library, sidecar); diff != "" {
 				t.Errorf("(-library +injected):\n%s", diff)
 			}
@@ -94,10 +94,10 @@ func TestSidecarStartsAfterNamedContainer(t *testing.T) {
 	c := installed(t, minimal())
 	const text = "spec: {initContainers: [{name: setup}, {name: proxy, restartPolicy: Always}, {name: migrate}]}"
 	for after, want := range map[string]string{
-		"":        "locksidecar locksidecar-bin setup proxy migrate",
-		"setup":   "setup locksidecar locksidecar-bin proxy migrate",
-		"proxy":   "setup proxy locksidecar locksidecar-bin migrate",
-		"migrate": "setup proxy migrate locksidecar locksidecar-bin",
+		"":        "locksidecar setup proxy migrate",
+		"setup":   "setup locksidecar proxy migrate",
+		"proxy":   "setup proxy locksidecar migrate",
+		"migrate": "setup proxy migrate locksidecar",
 	} {
 		app := pod(t, text, "start-after", after, "bin", "true", "cpu-limit", "2")
 		for _, workload := range workloads(app) {

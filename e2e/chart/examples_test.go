@@ -75,7 +75,7 @@ func TestExampleManifests(t *testing.T) {
 			case "curl-without-chart.yaml":
 				mustMatchLibrarySidecar(t, app.Spec.InitContainers[0])
 				mustDefineNamespaceFirst(t, app.Spec.InitContainers[0])
-				checkExitSetUp(t, app.Spec, completeExitSetUp())
+				checkExitSetUp(t, app.Spec, ownExitSetUp())
 				mustRunScriptOf(t, "curl.yaml", app.Spec.Containers[0])
 
 			case "cronjob-without-chart.yaml":

@@ -12,12 +12,13 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// checkBinaryVolume checks that the pod has an image volume, or an emptyDir that an init container fills.
+// checkBinaryVolume checks that the pod has an image volume, or an emptyDir that an init container or the sidecar fills.
 func checkBinaryVolume(t *testing.T, spec corev1.PodSpec, wantImage bool) {
 	t.Helper()
 	volume := spec.Volumes[len(spec.Volumes)-1]
 	copies := slices.ContainsFunc(spec.InitContainers, func(c corev1.Container) bool {
-		return slices.Equal(c.Args, []string{"install", "/opt/locksidecar"}) && c.VolumeMounts[0].Name == volume.Name
+		inHook := c.Lifecycle != nil && slices.Equal(c.Lifecycle.PostStart.Exec.Command, installHook)
+		return (inHook || slices.Equal(c.Args, []string{"install", "/opt/locksidecar"})) && c.VolumeMounts[0].Name == volume.Name
 	})
 	verify.Equal(t, "has an image volume", volume.Image != nil, wantImage)
 	verify.Equal(t, "copies the binary into an emptyDir", copies && volume.EmptyDir != nil, !wantImage)

@@ -38,8 +38,24 @@ func ownStoreValues(v values) map[string]any {
 	return nil
 }
 
-// withSidecar returns the expected result of injection: pod with the library chart's sidecar.
+// withSidecar returns the expected result of injection. Unlike the library chart's sidecar, the injected
+// one knows where a hook would be, and copies the binary itself.
 func withSidecar(t *testing.T, pod *corev1.Pod, v values) *corev1.Pod {
+	t.Helper()
+	pod = withLibrarySidecar(t, pod, v)
+	sidecar := &pod.Spec.InitContainers[0]
+	position := slices.IndexFunc(sidecar.Env, func(e corev1.EnvVar) bool { return e.Name == "LOCKSIDECAR_SHUTDOWN_MODE" })
+	sidecar.Env = slices.Insert(sidecar.Env, position, corev1.EnvVar{Name: "LOCKSIDECAR_HOOK_DIR", Value: "/.locksidecar"})
+
+	if len(pod.Spec.InitContainers) > 1 && pod.Spec.InitContainers[1].Name == "locksidecar-bin" {
+		sidecar.VolumeMounts = append(sidecar.VolumeMounts, corev1.VolumeMount{Name: "locksidecar-bin", MountPath: "/.locksidecar/bin"})
+		sidecar.Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{Exec: &corev1.ExecAction{Command: installHook}}}
+		pod.Spec.InitContainers = slices.Delete(pod.Spec.InitContainers, 1, 2)
+	}
+	return pod
+}
+
+func withLibrarySidecar(t *testing.T, pod *corev1.Pod, v values) *corev1.Pod {
 	t.Helper()
 	pod = pod.DeepCopy()
 	lib := libraryPod(t, v).Spec

@@ -67,7 +67,7 @@ func manifest(t *testing.T, workload runtime.Object, inject, bin bool) string {
 // sidecar, with its settings in a ConfigMap.
 func withComponent(t *testing.T, app *corev1.Pod, bin bool) corev1.PodSpec {
 	t.Helper()
-	spec := withSidecar(t, app, minimal().with("bin", bin).with("redis.existingSecret", "locksidecar")).Spec
+	spec := withLibrarySidecar(t, app, minimal().with("bin", bin).with("redis.existingSecret", "locksidecar")).Spec
 	spec.Volumes[len(app.Spec.Volumes)].Secret.Optional = new(true)
 
 	// The list has the chart's settings that the user provides, or that are the binary's defaults.

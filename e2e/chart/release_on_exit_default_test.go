@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
@@ -28,9 +27,6 @@ func (c *cluster) checkSameAdmission(t *testing.T, p *corev1.Pod, annotation str
 	annotated.Annotations["locksidecar.io/"+releaseOnExit] = annotation
 
 	got, want := c.mustAdmit(t, p), c.mustAdmit(t, annotated)
-	if annotation != "" { // see TestDefaultCopiesTheBinaryWithTheApplicationsResources
-		want.Spec.InitContainers[1].Resources = got.Spec.InitContainers[1].Resources
-	}
 	if diff := cmp.Diff(want.Spec, got.Spec); diff != "" {
 		t.Errorf("(-with the annotation %q +without it):\n%s", annotation, diff)
 	}
@@ -45,13 +41,11 @@ func TestOneContainerReleasesOnExitByDefault(t *testing.T) {
 	for _, text := range []string{
 		"",
 		"spec: {restartPolicy: Never}",
-		"metadata: {annotations: {locksidecar.io/bin: 'true'}}",
 		"spec: {runtimeClassName: gvisor, shareProcessNamespace: false, securityContext: {runAsUser: 1000, seccompProfile: {type: RuntimeDefault}}}",
 		"spec: {containers: [{lifecycle: {preStop: {sleep: {seconds: 1}}}, securityContext: {readOnlyRootFilesystem: true}}]}",
-		"spec: {containers: [{lifecycle: {" + exitHook + "}}]}",
-		"spec: {containers: [{volumeMounts: [{name: a, mountPath: /opt/app}, {name: a, mountPath: /opt/locksidecar2}]}]}",
-		"spec: {containers: [{env: [{name: LOCKSIDECAR_URL, value: 'http://localhost:5625/'}, {name: GOMEMLIMIT, value: 512MiB}]}]}",
-		"spec: {containers: [{env: [{name: GOMEMLIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory}}}]}]}",
+		"spec: {containers: [{volumeMounts: [{name: a, mountPath: /opt, readOnly: true}, {name: a, mountPath: /opt/locksidecar}]}]}",
+		"spec: {containers: [{env: [{name: GODEBUG, value: tlskyber=0}, {name: GOMEMLIMIT, value: 512Mi}]}]}",
+		"spec: {containers: [{env: [{name: LOCKSIDECAR_URL, value: 'http://localhost:5625/'}]}]}",
 		"spec: {containers: [{resources: {limits: {memory: 1Gi, ephemeral-storage: 256Mi}}}]}",
 		"spec: {resources: {limits: {cpu: 1, memory: 1Gi}}}",
 	} {
@@ -61,9 +55,57 @@ func TestOneContainerReleasesOnExitByDefault(t *testing.T) {
 		})
 	}
 
+	c.checkSameAdmission(t, pod(t, "", "bin", "true"), "app")
+	c.checkSameAdmission(t, pod(t, "spec: {containers: [{lifecycle: {"+exitHook+"}}]}"), "app")
+
 	admitted := c.mustAdmit(t, pod(t, ""))
 	verify.Equal(t, "evictable volumes", admitted.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"], "locksidecar-bin")
 	verify.Equal(t, "the volume is an emptyDir", admitted.Spec.Volumes[0].EmptyDir != nil, true)
+}
+
+func TestEachContainerThatCanTakeTheHookGetsIt(t *testing.T) {
+	t.Parallel()
+	c := installed(t, minimal().with("guard.advice", []any{"Deny"}))
+	for text, containers := range map[string][]string{
+		"containers: [{}, {name: helper}]":                                                                                             {"app", "helper"},
+		"containers: [{}, {name: helper}], restartPolicy: Never":                                                                       {"app", "helper"},
+		"initContainers: [{name: init}]":                                                                                               {"app"},
+		"initContainers: [{name: init}], restartPolicy: OnFailure":                                                                     {"app"},
+		"initContainers: [{name: proxy, restartPolicy: Always}], restartPolicy: Never":                                                 {"app"},
+		"initContainers: [{name: init}], restartPolicy: Never, containers: [{restartPolicy: OnFailure}]":                               {"app"},
+		"containers: [{}, {name: helper, resources: {limits: {memory: 16Mi}}}]":                                                        {"app"},
+		"containers: [{resources: {limits: {ephemeral-storage: 1Gi}}}, {name: helper, resources: {limits: {ephemeral-storage: 1Mi}}}]": {"app", "helper"},
+	} {
+		t.Run(text, func(t *testing.T) {
+			p := pod(t, "spec: {"+text+"}")
+			admitted := c.mustAdmit(t, p)
+			checkExitSetUp(t, admitted.Spec, exitSetUpFor(containers...))
+			if diff := cmp.Diff(admitted, c.mustAdmit(t, admitted)); diff != "" {
+				t.Errorf("(-after the first admission +after the second):\n%s", diff)
+			}
+			for _, workload := range workloads(p) {
+				c.apply(t, workload).checkWarning(t, "")
+			}
+
+			admitted.Spec.Containers = nil
+			admitted.Spec.InitContainers = admitted.Spec.InitContainers[:1]
+			mustBeRestricted(t, admitted)
+		})
+	}
+
+	own := c.mustAdmit(t, pod(t, "spec: {containers: [{lifecycle: {postStart: {exec: {command: [warm-up]}}}}, {name: helper}]}"))
+	want := exitSetUpFor("helper")
+	want.Hooks["app"] = []string{"warm-up"}
+	checkExitSetUp(t, own.Spec, want)
+}
+
+// The sidecar's shutdown releases the locks, so it must not warn about them.
+func TestJobWithAnInitContainerNeedsNoHook(t *testing.T) {
+	t.Parallel()
+	c := installed(t, minimal())
+	const job = "spec: {initContainers: [{name: init}], restartPolicy: Never}"
+	checkExitSetUp(t, c.mustAdmit(t, pod(t, job)).Spec, exitSetUpOf(corev1.PodSpec{}))
+	checkExitSetUp(t, c.mustAdmit(t, pod(t, job, "shutdown-mode", "release")).Spec, exitSetUpFor("app"))
 }
 
 func TestDefaultWorksWithEveryStore(t *testing.T) {
@@ -73,7 +115,7 @@ func TestDefaultWorksWithEveryStore(t *testing.T) {
 			c := installed(t, v.with("injector.enabled", true))
 			admitted := c.create(t, pod(t, "spec: {containers: [{resources: {requests: {cpu: 1m}, limits: {memory: 32Mi}}}]}"))
 			verify.NoError(t, admitted.denied)
-			verify.Equal(t, "hooks", len(exitSetUpOf(admitted.pod.Spec).Hooks), 1)
+			verify.Equal(t, "the container has the hook", exitSetUpOf(admitted.pod.Spec).Hooks["app"] != nil, true)
 
 			admitted.pod.Spec.Containers = nil
 			mustBeRestricted(t, admitted.pod)
@@ -85,25 +127,17 @@ func TestDefaultSkipsPodsThatItCouldHarm(t *testing.T) {
 	t.Parallel()
 	c := installed(t, minimal())
 	for _, text := range []string{
-		"spec: {containers: [{}, {name: helper}]}",
-		"spec: {initContainers: [{name: init}]}",
-		"spec: {initContainers: [{name: proxy, restartPolicy: Always}]}",
 		"spec: {shareProcessNamespace: true}",
 		"spec: {hostPID: true}",
 		"spec: {containers: [{lifecycle: {postStart: {exec: {command: [warm-up]}}}}]}",
 		"spec: {containers: [{lifecycle: {postStart: {httpGet: {port: 80}}}}]}",
-		"spec: {containers: [{name: locksidecar-bin}]}",
 		"spec: {volumes: [{name: locksidecar-bin, emptyDir: {}}]}",
-		"spec: {containers: [{volumeMounts: [{name: a, mountPath: /opt/locksidecar}]}]}",
-		"spec: {containers: [{volumeMounts: [{name: a, mountPath: /opt/locksidecar/}]}]}",
-		"spec: {containers: [{volumeMounts: [{name: a, mountPath: /opt/locksidecar/token}]}]}",
-		"spec: {containers: [{volumeMounts: [{name: a, mountPath: /opt, readOnly: true}]}]}",
+		"spec: {volumes: [{name: locksidecar-started, emptyDir: {}}]}",
+		"spec: {containers: [{volumeMounts: [{name: a, mountPath: /.locksidecar}]}]}",
+		"spec: {containers: [{volumeMounts: [{name: a, mountPath: /.locksidecar/bin}]}]}",
 		"spec: {containers: [{env: [{name: LOCKSIDECAR_URL, value: 'http://locks:5625'}]}]}",
 		"spec: {containers: [{env: [{name: LOCKSIDECAR_URL, valueFrom: {configMapKeyRef: {name: a, key: url}}}]}]}",
-		"spec: {containers: [{env: [{name: GOMEMLIMIT, value: 512Mi}]}]}",
-		"spec: {containers: [{env: [{name: GOMEMLIMIT, valueFrom: {configMapKeyRef: {name: c, key: k}}}]}]}",
-		"spec: {containers: [{env: [{name: GODEBUG, value: 'madvdontneed=1,tlskyber=0'}]}]}",
-		"spec: {containers: [{env: [{name: GODEBUG, valueFrom: {configMapKeyRef: {name: c, key: k}}}]}]}",
+		"spec: {initContainers: [{name: init, resources: {limits: {ephemeral-storage: 20Mi}}}]}",
 		"spec: {containers: [{resources: {limits: {memory: 16Mi}}}]}",
 		"spec: {containers: [{resources: {limits: {ephemeral-storage: 20Mi}}}]}",
 		"spec: {resources: {limits: {memory: 30Mi}}}",
@@ -128,25 +162,23 @@ func TestDefaultFollowsExtraEnv(t *testing.T) {
 		{"LOCKSIDECAR_API_TOKEN_FILE", "/etc/locksidecar/volume/token", ""},
 	} {
 		t.Run(tt.name+"="+tt.value, func(t *testing.T) {
-			installed(t, minimal().with("extraEnv."+tt.name, tt.value)).checkSameAdmission(t, pod(t, ""), tt.watched)
+			c := installed(t, minimal().with("extraEnv."+tt.name, tt.value))
+			c.checkSameAdmission(t, pod(t, ""), tt.watched)
+			c.checkSameAdmission(t, pod(t, "spec: {containers: [{}, {name: helper}]}"), "")
 		})
 	}
 }
 
-// Any other resources could exceed a quota, or the ratio of a LimitRange.
-func TestDefaultCopiesTheBinaryWithTheApplicationsResources(t *testing.T) {
+// A container for the copy would count in a quota, and keep its requests after an autoscaler has
+// lowered the application's.
+func TestHookAddsNoResources(t *testing.T) {
 	t.Parallel()
 	c := installed(t, minimal())
-	for _, resources := range []string{
-		"{}",
-		"{requests: {cpu: 5m, memory: 16Mi}, limits: {memory: 32Mi}}",
-		"{requests: {cpu: 500m, memory: 1Gi}, limits: {cpu: 1, memory: 2Gi}}",
-		"{limits: {cpu: 50m, memory: 32Mi}}",
-	} {
-		admitted := c.mustAdmit(t, pod(t, "spec: {containers: [{resources: "+resources+"}]}", "memory-request", "512Mi", "memory-limit", "1Gi"))
-		if diff := cmp.Diff(admitted.Spec.Containers[0].Resources, admitted.Spec.InitContainers[1].Resources, cmpopts.EquateEmpty()); diff != "" {
-			t.Errorf("resources of locksidecar-bin beside %s (-want +got):\n%s", resources, diff)
-		}
+	p := pod(t, "spec: {containers: [{resources: {requests: {cpu: 2, memory: 4Gi}}}]}")
+	with, without := c.mustAdmit(t, p).Spec, c.mustAdmit(t, withoutExitHook(p)).Spec
+	verify.Equal(t, "init containers", initContainerNames(with), "locksidecar")
+	if diff := cmp.Diff(without.InitContainers[0].Resources, with.InitContainers[0].Resources); diff != "" {
+		t.Errorf("the sidecar's resources (-without the hook +with it):\n%s", diff)
 	}
 }
 
@@ -170,15 +202,17 @@ func TestDefaultSurvivesLaterWebhooks(t *testing.T) {
 		"shareProcessNamespace": func(spec *corev1.PodSpec) { spec.ShareProcessNamespace = new(true) },
 		"another hook":          func(spec *corev1.PodSpec) { spec.Containers[0].Lifecycle = proxy.Lifecycle },
 	} {
-		t.Run(name, func(t *testing.T) {
-			changed := c.mustAdmit(t, pod(t, ""))
-			checkExitSetUp(t, changed.Spec, completeExitSetUp())
-			webhook(&changed.Spec)
+		for text, want := range map[string]exitSetUp{"": completeExitSetUp(), "spec: {containers: [{}, {name: helper}]}": exitSetUpFor("app", "helper")} {
+			t.Run(name+" "+text, func(t *testing.T) {
+				changed := c.mustAdmit(t, pod(t, text))
+				checkExitSetUp(t, changed.Spec, want)
+				webhook(&changed.Spec)
 
-			// This is both the policy's reinvocation, and the admission of a pod from a backup.
-			if diff := cmp.Diff(changed, c.mustAdmit(t, changed)); diff != "" {
-				t.Errorf("(-after the webhook +after the second admission):\n%s", diff)
-			}
-		})
+				// This is both the policy's reinvocation, and the admission of a pod from a backup.
+				if diff := cmp.Diff(changed, c.mustAdmit(t, changed)); diff != "" {
+					t.Errorf("(-after the webhook +after the second admission):\n%s", diff)
+				}
+			})
+		}
 	}
 }

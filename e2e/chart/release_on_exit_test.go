@@ -21,25 +21,38 @@ const (
 	exitHook      = "postStart: {exec: {command: [/opt/locksidecar/locksidecar, release-on-exit]}}"
 )
 
+var (
+	installHook  = []string{"/locksidecar", "install", "/.locksidecar/bin"}
+	injectedHook = []string{"/.locksidecar/bin/locksidecar", "release-on-exit"}
+	ownHook      = []string{"/opt/locksidecar/locksidecar", "release-on-exit"}
+)
+
 // exitSetUp is what release-on-exit needs in a pod.
 type exitSetUp struct {
-	Setting  string
-	Hooks    map[string][]string // by container
-	Mounts   map[string]string   // the binary's directory, by application container
-	Installs []string            // the arguments of the container that copies the binary
-	Volume   bool
+	Setting string
+	HookDir string
+	Hooks   map[string][]string // by container, including the sidecar
+	Mounts  map[string][]string // by container, as PATH or PATH=SUBPATH
+	Copier  []string            // the arguments of the container that copies the binary
+	Volumes []string
 }
 
 func exitSetUpOf(spec corev1.PodSpec) exitSetUp {
-	s := exitSetUp{Hooks: map[string][]string{}, Mounts: map[string]string{}}
-	s.Volume = slices.ContainsFunc(spec.Volumes, func(v corev1.Volume) bool { return v.Name == "locksidecar-bin" })
+	ours := func(volume string) bool { return volume == "locksidecar-bin" || volume == "locksidecar-started" }
+	s := exitSetUp{Hooks: map[string][]string{}, Mounts: map[string][]string{}}
+	for _, v := range spec.Volumes {
+		if ours(v.Name) {
+			s.Volumes = append(s.Volumes, v.Name)
+		}
+	}
+
 	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
 		switch c.Name {
 		case "locksidecar":
 			s.Setting = exampleSetting(c, "RELEASE_ON_EXIT")
-			continue
+			s.HookDir = exampleSetting(c, "HOOK_DIR")
 		case "locksidecar-bin":
-			s.Installs = c.Args
+			s.Copier = c.Args
 			continue
 		}
 
@@ -47,21 +60,55 @@ func exitSetUpOf(spec corev1.PodSpec) exitSetUp {
 			s.Hooks[c.Name] = c.Lifecycle.PostStart.Exec.Command
 		}
 		for _, m := range c.VolumeMounts {
-			if m.Name == "locksidecar-bin" {
-				s.Mounts[c.Name] = m.MountPath
+			if ours(m.Name) {
+				s.Mounts[c.Name] = append(s.Mounts[c.Name], strings.TrimSuffix(m.MountPath+"="+m.SubPath, "="))
 			}
 		}
 	}
 	return s
 }
 
+// completeExitSetUp is the injector's for a pod with only the container app.
 func completeExitSetUp() exitSetUp {
 	return exitSetUp{
-		Setting:  "true",
-		Hooks:    map[string][]string{"app": {"/opt/locksidecar/locksidecar", "release-on-exit"}},
-		Mounts:   map[string]string{"app": "/opt/locksidecar"},
-		Installs: []string{"install", "/opt/locksidecar"},
-		Volume:   true,
+		Setting: "true",
+		HookDir: "/.locksidecar",
+		Hooks:   map[string][]string{"locksidecar": installHook, "app": injectedHook},
+		Mounts:  map[string][]string{"locksidecar": {"/.locksidecar/bin"}, "app": {"/.locksidecar/bin"}},
+		Volumes: []string{"locksidecar-bin"},
+	}
+}
+
+// exitSetUpFor is the injector's for some of a pod's several containers.
+func exitSetUpFor(containers ...string) exitSetUp {
+	s := exitSetUp{
+		HookDir: "/.locksidecar",
+		Hooks:   map[string][]string{"locksidecar": installHook},
+		Mounts:  map[string][]string{"locksidecar": {"/.locksidecar/bin", "/.locksidecar/started"}},
+		Volumes: []string{"locksidecar-bin", "locksidecar-started"},
+	}
+	for _, name := range containers {
+		s.Hooks[name] = injectedHook
+		s.Mounts[name] = []string{"/.locksidecar/bin", "/.locksidecar/started=" + name}
+	}
+	return s
+}
+
+// noExitSetUp still makes the sidecar warn about an unbound lock.
+func noExitSetUp() exitSetUp {
+	s := exitSetUpOf(corev1.PodSpec{})
+	s.HookDir = "/.locksidecar"
+	return s
+}
+
+// ownExitSetUp is that of a manifest without the injector.
+func ownExitSetUp() exitSetUp {
+	return exitSetUp{
+		Setting: "true",
+		Hooks:   map[string][]string{"app": ownHook},
+		Mounts:  map[string][]string{"app": {"/opt/locksidecar"}},
+		Copier:  []string{"install", "/opt/locksidecar"},
+		Volumes: []string{"locksidecar-bin"},
 	}
 }
 
@@ -84,14 +131,21 @@ func (c *cluster) mustAdmit(t *testing.T, p *corev1.Pod) *corev1.Pod {
 
 func TestReleaseOnExitChangesOnlyTheNamedContainer(t *testing.T) {
 	c := installed(t, minimal())
-	for _, text := range []string{
-		"",
-		"spec: {initContainers: [{name: init}], containers: [{name: helper}, {name: app, volumeMounts: [{name: a, mountPath: /a}]}]}",
-		"spec: {containers: [{lifecycle: {" + exitHook + "}}]}",
+	named := exitSetUpFor("app")
+	named.Setting = "true"
+	own := completeExitSetUp()
+	own.Hooks["app"] = ownHook
+	own.Mounts["app"] = []string{"/opt/locksidecar", "/.locksidecar/bin"}
+
+	for text, want := range map[string]exitSetUp{
+		"": completeExitSetUp(),
+		"spec: {initContainers: [{name: init}], containers: [{name: helper}, {name: app, volumeMounts: [{name: a, mountPath: /opt/locksidecar}]}]}": named,
+		"spec: {initContainers: [{name: init}], restartPolicy: Never}":                                                                              named,
+		"spec: {containers: [{lifecycle: {" + exitHook + "}}]}":                                                                                     own,
 	} {
 		app := pod(t, text, releaseOnExit, "app")
 		admitted := c.mustAdmit(t, app)
-		checkExitSetUp(t, admitted.Spec, completeExitSetUp())
+		checkExitSetUp(t, admitted.Spec, want)
 		verify.Equal(t, "evictable volumes", admitted.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"], "locksidecar-bin")
 		for _, workload := range workloads(app) {
 			c.apply(t, workload).checkWarning(t, "")
@@ -99,18 +153,28 @@ func TestReleaseOnExitChangesOnlyTheNamedContainer(t *testing.T) {
 	}
 
 	admitted := c.mustAdmit(t, pod(t, "spec: {containers: [{lifecycle: {preStop: {sleep: {seconds: 1}}}}, {name: helper}]}", releaseOnExit, "app", "bin", "true"))
-	want := completeExitSetUp()
-	want.Mounts["helper"] = "/opt/locksidecar"
-	checkExitSetUp(t, admitted.Spec, want)
+	named.Mounts["app"] = slices.Insert(named.Mounts["app"], 0, "/opt/locksidecar")
+	named.Mounts["helper"] = []string{"/opt/locksidecar"}
+	checkExitSetUp(t, admitted.Spec, named)
 	verify.Equal(t, "the preStop hook is kept", admitted.Spec.Containers[0].Lifecycle.PreStop != nil, true)
 
-	checkExitSetUp(t, c.mustAdmit(t, pod(t, "", releaseOnExit, "")).Spec, exitSetUpOf(corev1.PodSpec{}))
+	checkExitSetUp(t, c.mustAdmit(t, pod(t, "", releaseOnExit, "")).Spec, noExitSetUp())
 }
 
+// An emptyDir would block kubectl drain.
 func TestReleaseOnExitWithAnImageVolume(t *testing.T) {
-	want := completeExitSetUp()
-	want.Installs = nil
-	checkExitSetUp(t, installed(t, minimal().with("binVolume", "image")).mustAdmit(t, pod(t, "", releaseOnExit, "app")).Spec, want)
+	spec := installed(t, minimal().with("binVolume", "image")).mustAdmit(t, pod(t, "spec: {initContainers: [{name: init}]}")).Spec
+	want := exitSetUpFor("app")
+	delete(want.Hooks, "locksidecar")
+	want.Mounts["locksidecar"] = []string{"/.locksidecar/started"}
+	checkExitSetUp(t, spec, want)
+	verify.Equal(t, "an emptyDir", slices.ContainsFunc(spec.Volumes, func(v corev1.Volume) bool { return v.EmptyDir != nil }), false)
+}
+
+func TestSidecarKeepsItsPreStopHook(t *testing.T) {
+	spec := installed(t, minimal().with("termination.drain", true)).mustAdmit(t, pod(t, "")).Spec
+	checkExitSetUp(t, spec, completeExitSetUp())
+	verify.Equal(t, "the preStop hook", spec.InitContainers[0].Lifecycle.PreStop != nil, true)
 }
 
 func TestReleaseOnExitIsDeniedWhereItCannotWork(t *testing.T) {
@@ -125,9 +189,9 @@ func TestReleaseOnExitIsDeniedWhereItCannotWork(t *testing.T) {
 		{"spec: {hostPID: true}", "app", "shareProcessNamespace or hostPID"},
 		{"spec: {containers: [{lifecycle: {postStart: {exec: {command: [warm-up]}}}}]}", "app", "already has one"},
 		{"spec: {containers: [{lifecycle: {postStart: {httpGet: {port: 80}}}}]}", "app", "already has one"},
-		{"spec: {containers: [{volumeMounts: [{name: data, mountPath: /opt/locksidecar}]}]}", "app", "mounts another volume there"},
+		{"spec: {containers: [{lifecycle: {" + exitHook + "}, volumeMounts: [{name: data, mountPath: /opt/locksidecar}]}]}", "app", "mounts another volume there"},
 		{"spec: {containers: [{}, {name: helper, lifecycle: {" + exitHook + "}}]}", "app", "but app and helper do"},
-		{"spec: {containers: [{lifecycle: {" + exitHook + "}}, {name: helper, lifecycle: {" + exitHook + "}}]}", "", "but app and helper do"},
+		{"spec: {" + ownSidecar + ", containers: [{lifecycle: {" + exitHook + "}}, {name: helper, lifecycle: {" + exitHook + "}}]}", "", "but app and helper do"},
 		{"spec: {" + ownSidecar + "}", "app", "has its own sidecar"},
 		{"spec: {" + ownSidecar + ", containers: [{lifecycle: {" + exitHook + "}}]}", "app", "has its own sidecar"},
 	} {
@@ -151,7 +215,7 @@ func TestReleaseOnExitIsRefusedOnANamespace(t *testing.T) {
 	c.mustBeDenied(t, inNamespace, want)
 
 	unguarded := installed(t, minimal().with("guard.enabled", false))
-	checkExitSetUp(t, unguarded.mustAdmit(t, inNamespace).Spec, exitSetUpOf(corev1.PodSpec{}))
+	checkExitSetUp(t, unguarded.mustAdmit(t, inNamespace).Spec, noExitSetUp())
 }
 
 func TestReleaseOnExitWarnsOfOtherContainersWithUnboundLocks(t *testing.T) {
@@ -227,19 +291,19 @@ func withLines[T any](t *testing.T, value T, lines string) (result T) {
 	return result
 }
 
-// The manual's lines for each method without the injector give the annotation's result.
-func TestDocumentedLinesEqualTheAnnotation(t *testing.T) {
+// The manual's lines for each method without the injector give the same result.
+func TestDocumentedLinesAddReleaseOnExit(t *testing.T) {
 	c := installed(t, minimal())
 	check := func(t *testing.T, spec corev1.PodSpec) {
 		t.Helper()
-		checkExitSetUp(t, spec, completeExitSetUp())
+		checkExitSetUp(t, spec, ownExitSetUp())
 		verify.Equal(t, "the first init container", spec.InitContainers[0].Name, "locksidecar")
 		verify.Equal(t, "init containers", len(spec.InitContainers), 2)
 		verify.Equal(t, "containers", len(spec.Containers), 1)
 
 		labelled := pod(t, "")
 		labelled.Spec = spec
-		checkExitSetUp(t, c.mustAdmit(t, labelled).Spec, completeExitSetUp())
+		checkExitSetUp(t, c.mustAdmit(t, labelled).Spec, ownExitSetUp())
 	}
 
 	t.Run("plain manifest", func(t *testing.T) {

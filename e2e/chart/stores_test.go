@@ -132,7 +132,7 @@ func TestStoresOfDifferentTypes(t *testing.T) {
 }
 
 func TestPostgresCredentialsComeFromSecrets(t *testing.T) {
-	spec := installed(t, ciValues(t)["postgres"]).create(t, pod(t, "")).pod.Spec
+	spec := installed(t, ciValues(t)["postgres"]).create(t, withoutExitHook(pod(t, ""))).pod.Spec
 	sidecar := spec.InitContainers[0]
 
 	secretAt := map[string]string{}

@@ -36,18 +36,20 @@ func containerKilled(r *runner) []result {
 	}.atMost(maxExitHandoverMS)}
 }
 
-// releaseOnExitCost measures a plain cycle while the sidecar watches a container, and with the
-// setting off.
+// releaseOnExitCost measures a plain cycle while the sidecar watches a container, with the setting
+// off, and while the latest release watches one.
 func releaseOnExitCost(r *runner) []result {
 	store := r.startRedis()
 	release := sidecartest.LatestRelease()
 	watching := r.startSidecars(1, store.addr, releaseOnExit)[0]
 	plain := r.startSidecars(1, store.addr)[0]
-	previous := r.startVersion(must(release.Build()), 1, r.startRedis().addr)[0] // with restart guard keys of its own
+	previous := r.startVersion(must(release.Build()), 1, r.startRedis().addr, releaseOnExit)[0] // with restart guard keys of its own
 
-	container := r.startContainer(watching, "true")
-	defer container.Wait()
-	defer container.Process.Kill()
+	for _, sidecar := range []*process{watching, previous} {
+		container := r.startContainer(sidecar, "true")
+		defer container.Wait()
+		defer container.Process.Kill()
+	}
 
 	costOf := func(sidecar *process) func() cycleCost {
 		return r.costOf(r.uncontendedWorkers(sidecar, 1)[0], sidecar.cpuClock, unlimited)
@@ -56,7 +58,7 @@ func releaseOnExitCost(r *runner) []result {
 	return []result{
 		compareBy(cycleCost.latency, costs[0], costs[1]).result("Acquire and release with release-on-exit, p50", "without it", seconds).atMost(maxSettingCost),
 		compareBy(cycleCost.cpu, costs[0], costs[1]).result("Acquire and release with release-on-exit, sidecar CPU", "without it", seconds).atMost(maxSettingCost),
-		compareBy(cycleCost.latency, costs[1], costs[2]).result("Acquire and release without release-on-exit, p50", release.Version, seconds),
+		compareBy(cycleCost.latency, costs[0], costs[2]).result("Acquire and release with release-on-exit against the latest release, p50", release.Version, seconds).atMost(maxHookSlowdown),
 	}
 }
 

@@ -16,6 +16,7 @@ const (
 	maxHandoverTraffic = 4    // × that with a tenth of the waiting sidecars
 	maxGrowth          = 12   // × the cost of a tenth of the waiters or replicas
 	maxRegression      = 1.1  // × the previous release
+	maxHookSlowdown    = 1.03 // × a plain cycle of the latest release, both with release-on-exit
 	maxSettingCost     = 1.05 // × a plain cycle without release-on-exit
 	minGuardThroughput = 0.9  // × that without the restart guard
 	maxGuardCPU        = 1.3  // × Redis's CPU time without it
