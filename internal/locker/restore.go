@@ -73,7 +73,7 @@ func (t *table) restore(saved Saved) {
 }
 
 func (t *table) restoreClaimLocked(r Record, saved Saved, now clock.Instant) {
-	c := &claim{Grant: r.Grant}
+	c := &claim{Grant: r.Grant, users: []Origin{UnknownOrigin}}
 	c.TTL = min(r.TTL, t.cfg.MaxTTL) // the limit may have been lowered
 	c.AcquiredAt = time.Unix(0, r.AcquiredNS)
 	c.remote = t.newClaim(store.ClaimSpec{
