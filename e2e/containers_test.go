@@ -2,9 +2,11 @@ package e2e
 
 import (
 	"bufio"
+	"fmt"
 	"net/http"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -86,11 +88,30 @@ func TestEachContainerReleasesItsOwnLocks(t *testing.T) {
 			}
 			crash("several", "second", "read", "second")
 
+			// The hooks have run four times. Their binary in the page cache would add over 15 MiB.
+			s.eventually(time.Minute, "the sidecar's working set is under 14 MiB", func() (bool, string) {
+				bytes := s.workingSet("several")
+				return bytes > 0 && bytes < 14<<20, fmt.Sprint(bytes)
+			})
+
 			s.awaitSidecarLog("several", `"hook":"/.locksidecar/bin/locksidecar release-on-exit"`)
 			verify.Equal(t, "output of the repeated hook",
 				h.kubectl("exec", "several", "--container", "app", "--", "/.locksidecar/bin/locksidecar", "release-on-exit"), "")
 		})
 	}
+}
+
+// workingSet returns the sidecar's memory in bytes, as autoscalers see it, or 0.
+func (s *scenario) workingSet(pod string) int {
+	metrics, _ := s.client.CoreV1().RESTClient().Get().AbsPath("/api/v1/nodes", s.pod(pod).Spec.NodeName, "proxy/metrics/resource").DoRaw(s.ctx())
+	pattern := fmt.Sprintf(`container_memory_working_set_bytes{container=%q,namespace=%q,pod=%q} (\S+)`, sidecarName, s.namespace, pod)
+	match := regexp.MustCompile(pattern).FindSubmatch(metrics)
+	if match == nil {
+		return 0
+	}
+
+	bytes, _ := strconv.ParseFloat(string(match[1]), 64)
+	return int(bytes)
 }
 
 // addDebugContainer does what kubectl debug does.

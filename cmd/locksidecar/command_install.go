@@ -1,10 +1,12 @@
 package main
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/spf13/cobra"
 )
@@ -36,18 +38,34 @@ func runInstall(cmd *cobra.Command, args []string) error {
 
 // copyExecutable copies the running binary to target. It renames a temporary file,
 // because a running binary cannot be overwritten and a partial one must never run.
+//
+// An injected sidecar runs this at every start, and a failure would kill it. An identical target is
+// therefore kept, and the temporary file has one name, so that killed copies do not fill the disk.
 func copyExecutable(target string) error {
 	source, err := os.Executable()
 	if err != nil {
 		return err
 	}
+	dir, err := os.Open(filepath.Dir(target))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX) // NFS cannot lock a directory
+
+	if sum := checksum(target); sum != "" && sum == checksum(source) {
+		return nil
+	}
+
 	binary, err := os.Open(source)
 	if err != nil {
 		return err
 	}
 	defer binary.Close()
 
-	temp, err := os.CreateTemp(filepath.Dir(target), ".locksidecar-")
+	name := filepath.Join(dir.Name(), ".locksidecar-new")
+	_ = os.Remove(name)
+	temp, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
@@ -67,4 +85,22 @@ func copyExecutable(target string) error {
 		return err
 	}
 	return os.Rename(temp.Name(), target)
+}
+
+// checksum returns "" unless the path is a readable file with mode 0755.
+func checksum(path string) string {
+	if info, err := os.Lstat(path); err != nil || info.Mode() != 0o755 {
+		return ""
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+
+	sum := sha256.New()
+	if _, err := io.Copy(sum, file); err != nil {
+		return ""
+	}
+	return string(sum.Sum(nil))
 }

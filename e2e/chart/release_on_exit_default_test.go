@@ -104,8 +104,17 @@ func TestJobWithAnInitContainerNeedsNoHook(t *testing.T) {
 	t.Parallel()
 	c := installed(t, minimal())
 	const job = "spec: {initContainers: [{name: init}], restartPolicy: Never}"
-	checkExitSetUp(t, c.mustAdmit(t, pod(t, job)).Spec, exitSetUpOf(corev1.PodSpec{}))
+	admitted := c.mustAdmit(t, pod(t, job))
+	checkExitSetUp(t, c.mustAdmit(t, admitted).Spec, exitSetUpOf(corev1.PodSpec{}))
 	checkExitSetUp(t, c.mustAdmit(t, pod(t, job, "shutdown-mode", "release")).Spec, exitSetUpFor("app"))
+
+	// A webhook's container keeps the sidecar running after a crash, so it must warn.
+	admitted.Spec.Containers = append(admitted.Spec.Containers, corev1.Container{Name: "proxy"})
+	reinvoked := c.mustAdmit(t, admitted)
+	checkExitSetUp(t, reinvoked.Spec, noExitSetUp())
+	if diff := cmp.Diff(reinvoked, c.mustAdmit(t, reinvoked)); diff != "" {
+		t.Errorf("(-after the reinvocation +after a further admission):\n%s", diff)
+	}
 }
 
 func TestDefaultWorksWithEveryStore(t *testing.T) {
