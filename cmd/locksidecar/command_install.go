@@ -40,7 +40,8 @@ func runInstall(cmd *cobra.Command, args []string) error {
 // because a running binary cannot be overwritten and a partial one must never run.
 //
 // An injected sidecar runs this at every start, and a failure would kill it. An identical target is
-// therefore kept, and the temporary file has one name, so that killed copies do not fill the disk.
+// therefore kept, and the temporary file has one name for each host, so that killed copies do not
+// fill the disk.
 func copyExecutable(target string) error {
 	source, err := os.Executable()
 	if err != nil {
@@ -51,7 +52,7 @@ func copyExecutable(target string) error {
 		return err
 	}
 	defer dir.Close()
-	_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX) // NFS cannot lock a directory
+	_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX) // best effort, against a second copy on this host
 
 	if sum := checksum(target); sum != "" && sum == checksum(source) {
 		return nil
@@ -63,7 +64,8 @@ func copyExecutable(target string) error {
 	}
 	defer binary.Close()
 
-	name := filepath.Join(dir.Name(), ".locksidecar-new")
+	host, _ := os.Hostname()
+	name := filepath.Join(dir.Name(), ".locksidecar-"+host)
 	_ = os.Remove(name)
 	temp, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
