@@ -59,7 +59,8 @@ func TestEachContainerReleasesItsOwnLocks(t *testing.T) {
 			verify.NoError(t, post("several", "app", "app", "0s"))
 			verify.NoError(t, post("several", "app", "read", "0s"))
 			verify.NoError(t, post("several", "second", "second", "0s"))
-			h.kubectl("exec", "several", "--container", "second", "--", "curl", "-fsS", "localhost:5625/locks/read")
+			_, err = s.execute(s.ctx(), s.namespace, "several", "second", "curl", "-fsS", "localhost:5625/locks/read")
+			verify.NoError(t, err)
 			for _, pod := range []string{"only", "several"} {
 				s.addDebugContainer(pod)
 				verify.NoError(t, post(pod, "debug", "debug-"+pod, "0s"))
@@ -95,8 +96,9 @@ func TestEachContainerReleasesItsOwnLocks(t *testing.T) {
 			})
 
 			s.awaitSidecarLog("several", `"hook":"/.locksidecar/bin/locksidecar release-on-exit"`)
-			verify.Equal(t, "output of the repeated hook",
-				h.kubectl("exec", "several", "--container", "app", "--", "/.locksidecar/bin/locksidecar", "release-on-exit"), "")
+			output, err := s.execute(s.ctx(), s.namespace, "several", "app", "sh", "-c", "/.locksidecar/bin/locksidecar release-on-exit 2>&1")
+			verify.NoError(t, err)
+			verify.Equal(t, "output of the repeated hook", output, "")
 		})
 	}
 }
