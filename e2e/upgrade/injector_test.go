@@ -1,6 +1,9 @@
 package upgrade
 
 import (
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -28,20 +31,39 @@ func TestUpgradesOfTheInjector(t *testing.T) {
 			t.Run(helm+"/"+name, func(t *testing.T) {
 				term := c.newTerminal(t)
 				term.copySource(sidecartest.LatestRelease().Commit, "charts/locksidecar", "chart")
-				term.run(helm, "helm install locksidecar ./chart --set image.tag=dev "+tt.values)
+				install := "helm install locksidecar ./chart --set image.tag=dev " + tt.values
+				term.run(helm, install)
 				defer term.run(helm, "helm uninstall locksidecar")
-				wantID, wantSidecar := term.injection()
+				wantID, before := term.injection()
 
 				term.copySource(workingTree, "charts/locksidecar", "chart")
 				term.run(helm, tt.script)
 				id, sidecar := term.injection()
 				verify.Equal(t, "the store ID", id, wantID)
-				if diff := cmp.Diff(wantSidecar, sidecar); diff != "" {
-					t.Errorf("the injected sidecar (-before +after):\n%s", diff)
+				if diff := cmp.Diff(storeSettings(t, before), storeSettings(t, sidecar)); diff != "" {
+					t.Errorf("the injected sidecar's settings (-before +after):\n%s", diff)
+				}
+
+				term.run(helm, "helm uninstall locksidecar; "+install)
+				_, installed := term.injection()
+				if diff := cmp.Diff(installed, sidecar); diff != "" {
+					t.Errorf("the injected sidecar (-after an installation +after the upgrade):\n%s", diff)
 				}
 			})
 		}
 	}
+}
+
+// storeSettings returns the sidecar's variables, Secrets and their mounts. The rest may differ between releases.
+func storeSettings(t *testing.T, sidecar map[string]string) []string {
+	pattern := regexp.MustCompile(`"name": dyn\("LOCKSIDECAR_[^}]*|"secretName": [^}]*|"mountPath": dyn\("/etc/[^}]*`)
+	settings := pattern.FindAllString(sidecar["injected"]+sidecar["volumes"], -1)
+	if len(settings) == 0 {
+		t.Fatalf("no settings in %s", sidecar["injected"])
+	}
+
+	settings = slices.DeleteFunc(settings, func(s string) bool { return strings.Contains(s, "LOCKSIDECAR_HOOK_DIR") })
+	return append(settings, sidecar["key_prefix"], sidecar["redis_secret"])
 }
 
 // injection returns the store ID of the live policy, and the expressions that define its sidecar.
