@@ -3,6 +3,7 @@ package exitwatch
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"testing"
@@ -55,16 +56,25 @@ func TestCgroupOfAClientsSocket(t *testing.T) {
 				t.Errorf("the test's own ID = %d, want one other than 0 and the client's", c.own)
 			}
 
-			// The kernel finds a listener if there is no connection on its port.
 			verify.NoError(t, conn.(*net.TCPConn).SetLinger(0))
 			conn.Close()
 			_ = client.Process.Kill()
 			_ = client.Wait()
 			verify.Equal(t, "the ID of a closed socket", lookUp(), 0)
-			successor, err := net.Listen("tcp", conn.RemoteAddr().String())
-			verify.NoError(t, err)
-			defer successor.Close()
-			verify.Equal(t, "the ID after a listener has taken the port", lookUp(), 0)
 		})
 	}
+}
+
+// The kernel finds a listener that has taken the port of a closed connection.
+func TestListenerIsNotTakenForAClient(t *testing.T) {
+	c := openCgroups()
+	defer unix.Close(c.socket)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+
+	id := c.of(listener.Addr().(*net.TCPAddr).AddrPort(), netip.MustParseAddrPort("127.0.0.1:5625"))
+	verify.Equal(t, "the ID", id, 0)
 }
