@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -40,8 +39,8 @@ func TestUpgradesOfTheInjector(t *testing.T) {
 				term.run(helm, tt.script)
 				id, sidecar := term.injection()
 				verify.Equal(t, "the store ID", id, wantID)
-				if diff := cmp.Diff(storeSettings(t, before), storeSettings(t, sidecar)); diff != "" {
-					t.Errorf("the injected sidecar's settings (-before +after):\n%s", diff)
+				if diff := cmp.Diff(withoutHook(before), withoutHook(sidecar)); diff != "" {
+					t.Errorf("the injected sidecar (-before +after):\n%s", diff)
 				}
 
 				term.run(helm, "helm uninstall locksidecar; "+install)
@@ -54,16 +53,19 @@ func TestUpgradesOfTheInjector(t *testing.T) {
 	}
 }
 
-// storeSettings returns the sidecar's variables, Secrets and their mounts. The rest may differ between releases.
-func storeSettings(t *testing.T, sidecar map[string]string) []string {
-	pattern := regexp.MustCompile(`"name": dyn\("LOCKSIDECAR_[^}]*|"secretName": [^}]*|"mountPath": dyn\("/etc/[^}]*`)
-	settings := pattern.FindAllString(sidecar["injected"]+sidecar["volumes"], -1)
-	if len(settings) == 0 {
-		t.Fatalf("no settings in %s", sidecar["injected"])
+// withoutHook returns the lines of each expression, except those of release-on-exit, which 0.10.0 set up
+// differently. It trims the closing brackets, which depend on the line that follows.
+func withoutHook(sidecar map[string]string) map[string][]string {
+	hook := regexp.MustCompile(`LOCKSIDECAR_(RELEASE_ON_EXIT|HOOK_DIR)|locksidecar-(bin|started)`)
+	lines := map[string][]string{}
+	for name, expression := range sidecar {
+		for line := range strings.Lines(expression) {
+			if !hook.MatchString(line) {
+				lines[name] = append(lines[name], strings.TrimRight(line, ",)]} \n"))
+			}
+		}
 	}
-
-	settings = slices.DeleteFunc(settings, func(s string) bool { return strings.Contains(s, "LOCKSIDECAR_HOOK_DIR") })
-	return append(settings, sidecar["key_prefix"], sidecar["redis_secret"])
+	return lines
 }
 
 // injection returns the store ID of the live policy, and the expressions that define its sidecar.
