@@ -28,12 +28,12 @@ func wantDaemon(t *testing.T, p *sidecartest.Process) (pid string) {
 	return pid
 }
 
-func TestDaemonOfALongRunningProgramIsReported(t *testing.T) {
+func TestDaemonIsReportedWithoutARunID(t *testing.T) {
 	t.Parallel()
 	withAndWithoutSidecar(t, func(t *testing.T, execFor func(string) commander) {
 		c := execFor(redistest.Start(t).Addr())
-		for flag, code := range map[string]int{"--wait=1m": 0, "--id=1": 0, "--nonblock": 3} {
-			p := c.start("--signal-command-only", flag, "k", "--", "sh", "-c", startDaemon+"; exit "+strconv.Itoa(code)).WantExit(code)
+		for flag, code := range map[string]int{"--wait=1m": 0, "--signal-command-only": 0, "--signal-command-only=false": 0, "--nonblock": 3} {
+			p := c.start(flag, "k", "--", "sh", "-c", startDaemon+"; exit "+strconv.Itoa(code)).WantExit(code)
 			pid := wantDaemon(t, p)
 
 			verify.Equal(t, flag+": lines on stderr", strings.Count(p.Stderr.String(), "\n"), 1)
@@ -45,16 +45,15 @@ func TestDaemonOfALongRunningProgramIsReported(t *testing.T) {
 	})
 }
 
-// Healthy jobs leave daemons, such as gpg-agent and the timer of BusyBox's timeout.
-func TestDaemonIsNotReportedWithoutTheFlagOrWithQuiet(t *testing.T) {
+func TestDaemonIsNotReportedWithARunIDOrWithQuiet(t *testing.T) {
 	t.Parallel()
 	c, _ := throughSidecar(t, redistest.Start(t).Addr())
 
-	for _, flags := range []string{"", "--verbose", "--id=1", "--signal-command-only --quiet"} {
+	for _, flags := range []string{"--id=1", "--id=2 --signal-command-only", "--quiet"} {
 		p := c.start(append(strings.Fields(flags), "k", "--", "sh", "-c", startDaemon)...).WantExit(0)
 		wantDaemon(t, p)
 
-		if got := p.Stderr.String(); strings.Contains(got, "daemon") || got != "" && flags != "--verbose" {
+		if got := p.Stderr.String(); got != "" {
 			t.Errorf("with the flags %q, stderr = %q, want nothing about the daemon", flags, got)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -15,9 +16,13 @@ func (s *supervisor) reportDaemons() {
 	}
 
 	const adviceForOne = "continues without the lock; if it needs the lock, keep it in the foreground"
-	switch daemons := describeChildren(); len(daemons) {
-	case 0: // /proc does not show it
+	if !canListProcesses() {
 		s.logf("a daemon %s", adviceForOne)
+		return
+	}
+
+	switch daemons := describeChildren(); len(daemons) {
+	case 0:
 	case 1:
 		s.logf("the daemon %s %s", daemons[0], adviceForOne)
 	default:
@@ -28,11 +33,16 @@ func (s *supervisor) reportDaemons() {
 // describeChildren returns the quoted name and the PID of each child of this process.
 func describeChildren() []string {
 	var children []string
-	for _, p := range listProcesses() {
+	processes := listProcesses()
+	for _, p := range processes {
 		if p.parent != os.Getpid() {
 			continue
 		}
-		if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.pid)); err == nil {
+		name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.pid))
+
+		// The timer of BusyBox's timeout is a daemon. It runs nothing, and exits within a second.
+		isTimer := string(name) == "timeout\n" && !slices.ContainsFunc(processes, func(q process) bool { return q.parent == p.pid })
+		if err == nil && !isTimer {
 			children = append(children, fmt.Sprintf("%q (PID %d)", bytes.TrimSuffix(name, []byte("\n")), p.pid))
 		}
 	}

@@ -48,6 +48,26 @@ func TestOneLineNamesEveryDaemonButNotItsWorkers(t *testing.T) {
 	verify.Contains(t, "the message", messages, fmt.Sprintf("%q (PID %d)", name, daemons[1]))
 }
 
+// BusyBox's timeout leaves a daemon of that name, which has no child. GNU's runs the work as its child.
+func TestTimeoutIsReportedOnlyIfItRunsSomething(t *testing.T) {
+	t.Parallel()
+	program := filepath.Join(t.TempDir(), "timeout")
+	verify.NoError(t, os.Symlink("/bin/sh", program))
+
+	for script, want := range map[string]int{`echo $$; kill -STOP $$`: 0, `sleep 1000 & printf "%s\n" $$ $!; wait`: 1} {
+		in := newPipe(t)
+		x := reportingDaemons(`setsid "$0" -c "$1" & read line`)
+		x.Run = append(x.Run, program, script)
+		x.stdin = in.read
+		s := x.start(t)
+		s.out.pids(1 + want)
+
+		in.write.Close()
+		_, messages := s.result()
+		verify.Equal(t, "messages about "+script, strings.Count(messages, "daemon"), want)
+	}
+}
+
 func TestDaemonIsNotReportedIfNoneRemains(t *testing.T) {
 	t.Parallel()
 	const withDaemon = `setsid sh -c '` + sleeper + `' & read line`
