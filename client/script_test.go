@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -59,13 +60,13 @@ func (s *scriptedSidecar) grantAndHang(w http.ResponseWriter, r *http.Request) {
 }
 
 // writeEvent writes an event for the key and owner of the request.
-func writeEvent(w http.ResponseWriter, r *http.Request, kind string, validFor time.Duration) {
+func writeEvent(w http.ResponseWriter, r *http.Request, kind string, validFor time.Duration, fields ...string) {
 	key := "k"
 	if id := r.FormValue("id"); id != "" {
 		key += "@" + id
 	}
-	fmt.Fprintf(w, "event: %s\ndata: {\"key\":%q,\"owner\":%q,\"fencing_token\":7,\"valid_for_ms\":%d,\"valid_until_boottime_ms\":%d}\n\n",
-		kind, key, r.FormValue("owner"), validFor.Milliseconds(), (now() + validFor).Milliseconds())
+	fmt.Fprintf(w, "event: %s\ndata: {\"key\":%q,\"owner\":%q,\"fencing_token\":7,\"valid_for_ms\":%d,\"valid_until_boottime_ms\":%d%s}\n\n",
+		kind, key, r.FormValue("owner"), validFor.Milliseconds(), (now() + validFor).Milliseconds(), strings.Join(fields, ""))
 	_ = http.NewResponseController(w).Flush()
 }
 

@@ -71,16 +71,18 @@ type Grant struct {
 	AcquiredAt   Time        `json:"acquired_at"`
 	TTLMS        int64       `json:"ttl_ms"`
 	Validity
-	MaxValidityMS int64  `json:"max_validity_ms,omitempty"` // the restart guard's period, only if it limits this validity
-	Renew         bool   `json:"renew"`
-	Bind          string `json:"bind"`
-	MaxHoldMS     int64  `json:"max_hold_ms"` // 0 means no limit
-	MinHoldMS     int64  `json:"min_hold_ms"`
-	AckedReplicas int    `json:"acked_replicas,omitempty"` // only if the sidecar waits for replicas
-	HeldForMS     int64  `json:"held_for_ms"`
-	Renewals      int    `json:"renewals"`
-	WaitedMS      int64  `json:"waited_ms,omitempty"`    // only in the first event of a bound lock; rounded down
-	QueueLength   *int   `json:"queue_length,omitempty"` // only if requested and known
+	MaxValidityMS   int64  `json:"max_validity_ms,omitempty"`    // the restart guard's period, only if it limits this validity
+	ExpiryCause     Cause  `json:"expiry_cause,omitempty"`       // what will end this validity, unless that is CauseExpired
+	FinalValidForMS int64  `json:"final_valid_for_ms,omitempty"` // the longest validity that max_hold allows; only after the final renewal
+	Renew           bool   `json:"renew"`
+	Bind            string `json:"bind"`
+	MaxHoldMS       int64  `json:"max_hold_ms"` // 0 means no limit
+	MinHoldMS       int64  `json:"min_hold_ms"`
+	AckedReplicas   int    `json:"acked_replicas,omitempty"` // only if the sidecar waits for replicas
+	HeldForMS       int64  `json:"held_for_ms"`
+	Renewals        int    `json:"renewals"`
+	WaitedMS        int64  `json:"waited_ms,omitempty"`    // only in the first event of a bound lock; rounded down
+	QueueLength     *int   `json:"queue_length,omitempty"` // only if requested and known
 	Sharing
 }
 

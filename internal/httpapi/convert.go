@@ -13,24 +13,31 @@ func wireGrant(grant locker.Status) api.Grant {
 		bind = "connection"
 	}
 
+	var expiryCause api.Cause
+	if grant.ExpiryCause != locker.CauseExpired {
+		expiryCause = api.Cause(grant.ExpiryCause)
+	}
+
 	return api.Grant{
-		Key:           grant.Key,
-		State:         api.State(grant.State),
-		Owner:         grant.Owner,
-		Note:          grant.Note,
-		FencingToken:  grant.Fence,
-		AcquiredAt:    api.Time{Time: grant.AcquiredAt},
-		TTLMS:         grant.TTL.Milliseconds(),
-		Validity:      wireValidity(grant),
-		MaxValidityMS: grant.MaxValidity.Milliseconds(),
-		Renew:         grant.Renew,
-		Bind:          bind,
-		MaxHoldMS:     grant.MaxHold.Milliseconds(),
-		MinHoldMS:     grant.MinHold.Milliseconds(),
-		AckedReplicas: grant.AckedReplicas,
-		HeldForMS:     grant.HeldFor.Milliseconds(),
-		Renewals:      grant.Renewals,
-		Sharing:       api.NewSharing(grant.Limit),
+		Key:             grant.Key,
+		State:           api.State(grant.State),
+		Owner:           grant.Owner,
+		Note:            grant.Note,
+		FencingToken:    grant.Fence,
+		AcquiredAt:      api.Time{Time: grant.AcquiredAt},
+		TTLMS:           grant.TTL.Milliseconds(),
+		Validity:        wireValidity(grant),
+		MaxValidityMS:   grant.MaxValidity.Milliseconds(),
+		ExpiryCause:     expiryCause,
+		FinalValidForMS: grant.FinalValidFor.Milliseconds(),
+		Renew:           grant.Renew,
+		Bind:            bind,
+		MaxHoldMS:       grant.MaxHold.Milliseconds(),
+		MinHoldMS:       grant.MinHold.Milliseconds(),
+		AckedReplicas:   grant.AckedReplicas,
+		HeldForMS:       grant.HeldFor.Milliseconds(),
+		Renewals:        grant.Renewals,
+		Sharing:         api.NewSharing(grant.Limit),
 	}
 }
 
