@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bufio"
 	"context"
 	"net/http"
 	"time"
@@ -58,7 +57,7 @@ func (h *handler) streamHolders(w http.ResponseWriter, r *http.Request, key stor
 		var err error
 		select {
 		case holders := <-updates:
-			err = sendHolders(w, holders)
+			err = sendLongEvent(w, api.EventHolders, holders)
 		case <-keepAlive.C:
 			err = writeAndFlush(w, keepAliveComment)
 		case <-ctx.Done():
@@ -69,12 +68,6 @@ func (h *handler) streamHolders(w http.ResponseWriter, r *http.Request, key stor
 			return nil // the client is gone
 		}
 	}
-}
-
-func sendHolders(w http.ResponseWriter, holders *api.Holders) error {
-	outline := *holders
-	outline.Holders = []api.KeyHolder{}
-	return sendLongEvent(w, api.EventHolders, func(out *bufio.Writer) { encodeLists(out, outline, "holders", holders.Holders) })
 }
 
 // successor returns the newest holder of a lock other than the lost grant, or nil if

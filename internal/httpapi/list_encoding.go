@@ -2,44 +2,23 @@ package httpapi
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
+	"io"
 	"net/http"
 )
 
-// encodeLists writes a JSON object one list item at a time. json.Marshal would need several times
-// the size of the whole object, for each client, and faster than the memory gauge can notice.
-//
-// outline is the object with an empty list in each member of the given name. lists has the items
-// of those members, in order. A write error is left for out.Flush to report.
-func encodeLists[T any](out *bufio.Writer, outline any, name string, lists ...[]T) {
-	rest, _ := json.Marshal(outline) // cannot fail for the wire types
-
-	// JSON escapes the quotes in a string, so no value can contain this text.
-	opening := []byte(`"` + name + `":[`)
-
-	for _, items := range lists {
-		var before []byte
-		before, rest, _ = bytes.Cut(rest, opening)
-		_, _ = out.Write(before)
-		_, _ = out.Write(opening)
-
-		for i, item := range items {
-			if i > 0 {
-				_ = out.WriteByte(',')
-			}
-			data, _ := json.Marshal(item)
-			_, _ = out.Write(data)
-		}
-	}
-	_, _ = out.Write(rest)
+// writeLongJSON writes a value in parts, with the result of json.Marshal. That function would need
+// several times the size of the value, for each client, and faster than the memory gauge can notice.
+func writeLongJSON(w io.Writer, value any) error {
+	return jsonv2.MarshalWrite(w, value, json.DefaultOptionsV1())
 }
 
 // sendLongEvent sends a server-sent event whose data is too long for formatEvent.
-func sendLongEvent(w http.ResponseWriter, name string, encode func(*bufio.Writer)) error {
-	out := bufio.NewWriter(w)
+func sendLongEvent(w http.ResponseWriter, name string, data any) error {
+	out := bufio.NewWriter(w) // it keeps the first write error for Flush
 	_, _ = out.WriteString("event: " + name + "\ndata: ")
-	encode(out)
+	_ = writeLongJSON(out, data)
 	_, _ = out.WriteString("\n\n")
 
 	if err := out.Flush(); err != nil {

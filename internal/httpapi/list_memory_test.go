@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bufio"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/locksidecar/locksidecar/internal/locker"
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
@@ -84,17 +84,16 @@ func TestLongListsAreWrittenInParts(t *testing.T) {
 
 func TestListsAreEncodedLikeOtherJSON(t *testing.T) {
 	want := snapshot{
-		Warnings:  []string{`"rows":[`},
-		Held:      section{Matching: 3, Rows: []any{statusRow{Note: `"rows":[]`}, statusRow{Key: "b"}}},
-		Waiting:   section{Rows: []any{}},
-		Releasing: section{Rows: []any{}},
-		Lost:      section{Matching: 1, Rows: []any{statusRow{Key: "c"}}},
+		pauseStatus: &pauseStatus{LeftMS: 1},
+		Counts:      map[locker.State]int{locker.StateWaiting: 1, locker.StateHeld: 2, locker.StateLost: 3},
+		Held:        section{Matching: 3, Rows: []any{statusRow{Note: "<b>\u2028\xff"}, statusRow{Key: "b"}}},
+		Waiting:     section{Rows: []any{}},
+		Releasing:   section{Rows: []any{}},
+		Lost:        section{Matching: 1, Rows: []any{statusRow{Key: "c"}}},
 	}
 
 	var got strings.Builder
-	out := bufio.NewWriter(&got)
-	want.encode(out)
-	verify.NoError(t, out.Flush())
+	verify.NoError(t, writeLongJSON(&got, want))
 
 	marshaled, err := json.Marshal(want)
 	verify.NoError(t, err)
