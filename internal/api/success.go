@@ -16,7 +16,7 @@ type Success struct {
 	At     Time   `json:"at"`     // when it was recorded, on the store's clock
 	AgeMS  int64  `json:"age_ms"` // negative if the store's clock has stepped back
 	Host   string `json:"host"`
-	Signal string `json:"signal,omitempty"` // such as SIGTERM, if the job received one before it succeeded
+	Signal string `json:"signal,omitempty"` // such as SIGTERM, if a job of 0.9.13 or earlier received one before it succeeded
 
 	ExpiresInMS    int64  `json:"expires_in_ms"`
 	OtherNamespace string `json:"other_namespace,omitempty"` // the Kubernetes namespace of Host, if it is not the sidecar's

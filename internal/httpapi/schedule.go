@@ -96,7 +96,6 @@ func (h *handler) scheduleQuery(in *input) schedule.Query {
 		Attempts:   int(in.integer("attempts", api.DefaultAttempts, 1, schedule.MaxAttempts, attemptsRange)),
 		RetryDelay: in.duration("retry_delay", defaultRetryDelay, time.Second, maxRetryDelay),
 		HeldTick:   in.time("tick"),
-		Uncounted:  in.has("after") && !in.has("attempts"),
 	}
 	h.checkRunnable(in, query.Attempts)
 	return query

@@ -18,17 +18,14 @@ func TestSchedule(t *testing.T) {
 	})
 }
 
-// A client of 0.9.13 that names no attempts asks again under its locks, and ends a failed tick with after.
-func TestClientThatRecordsNoAttemptsRunsItsTickAtOnceAndCanEndIt(t *testing.T) {
+func TestScheduleThatNamesNoAttemptsHasTheDefault(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, local, _ *handler) {
 		const ask = "GET /schedules/report?cron=@hourly"
 		expect(t, local, ask, 200, `"after":"2000-01-01T00:00:00Z"`)
 
+		// Only the records end a tick.
 		time.Sleep(time.Hour)
-		for range 2 {
-			expect(t, local, ask+"&after=2000-01-01T00:00:00Z", 200, `"due":{"id":"2000-01-01T01:00:00Z"`)
-		}
-		expect(t, local, ask+"&after=2000-01-01T01:00:00Z", 200, `{"after":"2000-01-01T01:00:00Z","sleep_ms":60000,`)
+		expect(t, local, ask+"&after=2000-01-01T01:00:00Z", 200, `"due":{"id":"2000-01-01T01:00:00Z"`)
 	})
 }
 

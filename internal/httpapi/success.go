@@ -71,16 +71,13 @@ func (h *handler) deleteLastSuccess(w http.ResponseWriter, _ *http.Request, in *
 // recordSuccess serves POST /last-success/{key}. It completes even if the client disconnects.
 func (h *handler) recordSuccess(w http.ResponseWriter, _ *http.Request, in *input) error {
 	job, id, _ := in.key.SplitRun()
-	success := store.Success{ID: id, Fence: in.handle().Fence, Signal: in.text("signal", store.MaxKeyBytes)}
+	success := store.Success{ID: id, Fence: in.handle().Fence}
 	keep := in.duration("keep", defaultKeep, minKeep, locker.MaxMinHoldAtRelease)
 
 	for _, name := range []string{"id", "fencing_token"} {
 		if !in.has(name) {
 			in.invalid(name, "is required")
 		}
-	}
-	if in.has("signal") && !store.SignalName.MatchString(success.Signal) {
-		in.invalid("signal", "must be the name of a signal, such as SIGTERM")
 	}
 	if in.err != nil {
 		return in.err

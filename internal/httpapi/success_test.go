@@ -12,10 +12,9 @@ func TestLastSuccess(t *testing.T) {
 
 		// A job that ends during its pod's termination must be recorded too.
 		local.Locks.Drain()
-		expect(t, local, "POST /last-success/report?id=a@b&fencing_token=7&signal=SIGTERM", 204, "")
+		expect(t, local, "POST /last-success/report?id=a@b&fencing_token=7", 204, "")
 		time.Sleep(time.Minute)
 		expect(t, remote, "GET /last-success/report", 200, `{"id":"a@b","at":"2000-01-01T00:00:00.000Z","age_ms":60000,`)
-		expect(t, remote, "GET /last-success/report", 200, `"signal":"SIGTERM"`)
 		expect(t, remote, "GET /locks?all=true", 200, `"locks":[]`)
 
 		longest := strings.Repeat("k", 510)

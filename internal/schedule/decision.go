@@ -45,9 +45,6 @@ func (d decision) decide() api.Schedule {
 // needsLatest reports whether the latest tick still needs this client. Only the records end a
 // tick, so deleting one allows another attempt.
 func (d decision) needsLatest() bool {
-	if d.Uncounted && !d.After.Before(d.latest) {
-		return false
-	}
 	return !d.job.pending.After(d.latest) && d.After.Before(d.next)
 }
 

@@ -36,10 +36,6 @@ type Query struct {
 	Attempts   int           // the limit for a tick's starts by all clients
 	RetryDelay time.Duration // between the starts of the first two attempts; it then doubles
 	HeldTick   time.Time     // the tick whose lock the client holds
-
-	// Uncounted marks a client that records no attempts, such as one of 0.9.13 that names no limit.
-	// It ends a failed tick with After, and omits HeldTick when it asks under its locks.
-	Uncounted bool
 }
 
 // Check returns the tick that is due, or how long to sleep. Its errors are those of the store.
@@ -50,7 +46,7 @@ func (t *Tracker) Check(ctx context.Context, q Query) (api.Schedule, error) {
 	}
 
 	response := d.decide()
-	if response.Due != nil && q.HeldTick.IsZero() && !q.Uncounted {
+	if response.Due != nil && q.HeldTick.IsZero() {
 		if until := t.offerAttempt(d); until.After(d.now) {
 			return d.postpone(until), nil
 		}

@@ -24,8 +24,7 @@ const (
 // MaxNoteLength is the maximum length of a note in characters.
 const MaxNoteLength = 256
 
-// SignalName matches the name of a signal.
-var SignalName = regexp.MustCompile(`^SIG[A-Z0-9]{1,12}$`)
+var signalName = regexp.MustCompile(`^SIG[A-Z0-9]{1,12}$`)
 
 // TruncateNote returns the first [MaxNoteLength] characters of a note.
 func TruncateNote(note string) string { return fmt.Sprintf("%.*s", MaxNoteLength, note) }
@@ -51,7 +50,7 @@ func SplitAttempt(stored string) (note string, isAttempt bool) {
 func SplitSignal(stored string) (note, signal string) {
 	rest, marked := strings.CutPrefix(stored, signalNotePrefix)
 	signal, note, _ = strings.Cut(rest, signalNoteSeparator)
-	if !marked || !SignalName.MatchString(signal) {
+	if !marked || !signalName.MatchString(signal) {
 		return stored, ""
 	}
 	return note, signal

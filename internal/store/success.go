@@ -9,8 +9,8 @@ import (
 // Success is a successful run of a job. The JSON names are part of the stored format.
 type Success struct {
 	ID     string `json:"id"`
-	Fence  Fence  `json:"fence"` // of the run's grant of the job's key; it orders the runs
-	Signal string `json:"signal,omitempty"`
+	Fence  Fence  `json:"fence"`            // of the run's grant of the job's key; it orders the runs
+	Signal string `json:"signal,omitempty"` // only in a success of 0.9.13 or earlier
 }
 
 // StoredSuccess is a Success that a sidecar has recorded, as a minimum hold of one of the job's

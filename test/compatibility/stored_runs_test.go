@@ -90,6 +90,9 @@ func TestStoredSuccessAfterSIGTERM(t *testing.T) {
 
 		skip := sidecartest.Launch(t, sidecartest.Command(t, current.binary, reader.client(), "exec", "--id=1", "report", "--", "false"))
 		skip.WantExit(0, "skipped", "after SIGTERM")
+
+		_, status := current.run(t, reader.client(), "status", "report")
+		verify.Contains(t, "the output of status", status, "SIGTERM, so check that its work is complete")
 	})
 }
 
