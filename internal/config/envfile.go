@@ -1,17 +1,11 @@
 package config
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
-
-	"github.com/hashicorp/go-envparse"
 
 	"github.com/locksidecar/locksidecar/internal/base/textfile"
 )
@@ -20,73 +14,32 @@ import (
 // which a job's command inherits.
 var fileVariables map[string]string
 
-var (
-	lineEnds      = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-	ourAssignment = regexp.MustCompile(Prefix + `\w+\s*=`)
-	lineStart     = regexp.MustCompile(`(?m)^\s*(?:export )?(\w+)[ \t]*=(?:([ \t]+)\w)?`)
-	anyAssignment = regexp.MustCompile(`[\s;]\w+\s*=`)
-	urlUserInfo   = regexp.MustCompile(`://[^/@\s]*@`)
-)
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
 // ReadEnvFile reads a settings file, whose variables then override the environment for [Load]
 // and [Getenv]. Call it before those. The error contains no part of a value.
 func ReadEnvFile(path string) error {
-	text, err := textfile.Read(path)
+	text, err := textfile.Read(path, textfile.MaxSize)
 	if err != nil {
 		return err
 	}
-
-	text = lineEnds.Replace(text)
-	variables, err := envparse.Parse(strings.NewReader(text))
-	if invalid, ok := errors.AsType[*envparse.ParseError](err); ok {
-		return fmt.Errorf("%s: %s", path, describeParseError(invalid))
+	if strings.Contains(text, "\x00") {
+		return fmt.Errorf("%s contains NUL bytes (UTF-16 without a byte order mark?); save it as UTF-8", path)
 	}
 
-	// envparse drops the space that tells "NAME= OTHER=x" from the value "OTHER=x".
-	leadingSpace := map[string]string{}
-	for _, match := range lineStart.FindAllStringSubmatch(text, -1) {
-		leadingSpace[match[1]] = match[2]
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		switch value := variables[name]; {
-		case hasSecondAssignment(name, leadingSpace[name]+value):
-			// The second setting would be lost, and a password could become part of the key prefix.
-			return fmt.Errorf("%s: the line of %s has a second setting; give each its own line", path, name)
-		case strings.HasPrefix(name, Prefix) && !utf8.ValidString(value):
-			// envparse also causes this: before a comment, it drops the last byte of a non-ASCII character.
-			return fmt.Errorf("%s: the line of %s is invalid: save the file as UTF-8, and put any comment on its own line", path, name)
+	variables := make(map[string]string)
+	for i, line := range strings.Split(lineEnds.Replace(text), "\n") {
+		name, value, err := parseLine(strings.TrimPrefix(line, byteOrderMark)) // files can be concatenated
+		if err != nil {
+			return fmt.Errorf("%s: line %d is invalid: %w", path, i+1, err)
+		}
+		if name != "" {
+			variables[name] = value
 		}
 	}
 
 	fileVariables = variables
-	return err
-}
-
-// hasSecondAssignment reports whether a value includes what a shell would read as another
-// variable. A password, also in a URL, or a variable of another program, may contain such text.
-func hasSecondAssignment(name, value string) bool {
-	if ourAssignment.MatchString(value) {
-		return true
-	}
-	if !strings.HasPrefix(name, Prefix) || strings.HasSuffix(name, "_PASSWORD") {
-		return false
-	}
-	return anyAssignment.MatchString(urlUserInfo.ReplaceAllString(value, "://"))
-}
-
-// describeParseError replaces envparse's messages, some of which quote a character of the line.
-func describeParseError(err *envparse.ParseError) string {
-	cause := "write NAME='VALUE' on one line, without tabs and with one space after any export, and save the file as UTF-8"
-	switch err.Err {
-	case bufio.ErrTooLong:
-		return fmt.Sprintf("line %d is longer than 64 KiB", err.Line+1) // Line is the last complete line
-	case envparse.ErrUnmatchedSingle:
-		cause = `it has an unmatched '; put a value with an apostrophe in double quotes, as in NAME="it's"`
-	case envparse.ErrUnmatchedDouble:
-		cause = `it has an unmatched "; put a value that contains one in single quotes`
-	}
-	return fmt.Sprintf("line %d is invalid: %s", err.Line, cause)
+	return nil
 }
 
 // Getenv returns a variable of the settings file, or else of the environment.

@@ -14,6 +14,7 @@ var differences = []difference{
 	{"A majority of the Sentinels", "TestDefaultsOnRedis", `grants a lock without SENTINEL SENTINELS`},
 	{"A new Redis", "TestDefaultsOnRedis", `the pause of a new server counts from its start`},
 	{"At most once", "TestDefaultsOnRedis", `--at-most-once runs despite the check (eviction|replicas)`},
+	{"The settings file", "TestSettingsFiles", `(shop#production:|\$SHOP:|'shop:';) is read as .*`},
 }
 
 type difference struct {

@@ -3,6 +3,7 @@ package textfile
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"strings"
@@ -13,10 +14,28 @@ import (
 
 var trailingBlankLines = regexp.MustCompile(`[\r\n]\s*$`)
 
-// Read returns a file's content. A byte order mark selects UTF-8 or UTF-16, which
+// MaxSize is the limit for any file except a bundle of CA certificates.
+const MaxSize = 1 << 20
+
+// ReadBytes returns a file's content, unless it exceeds limit, which is a multiple of 1 MiB.
+func ReadBytes(path string, limit int) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+
+	content, err := io.ReadAll(io.LimitReader(file, int64(limit)+1))
+	if len(content) > limit {
+		return nil, fmt.Errorf("%s is larger than %d MiB", path, limit>>20)
+	}
+	return content, err
+}
+
+// Read is [ReadBytes] for text. A byte order mark selects UTF-8 or UTF-16, which
 // Windows editors and PowerShell write. Without one, the bytes are unchanged.
-func Read(path string) (string, error) {
-	content, err := os.ReadFile(path)
+func Read(path string, limit int) (string, error) {
+	content, err := ReadBytes(path, limit)
 	if err != nil {
 		return "", err
 	}
@@ -27,7 +46,7 @@ func Read(path string) (string, error) {
 
 // ReadSecret returns a file's only line. Errors never include the content.
 func ReadSecret(path string) (string, error) {
-	text, err := Read(path)
+	text, err := Read(path, MaxSize)
 	if err != nil {
 		return "", err
 	}
