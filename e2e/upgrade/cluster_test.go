@@ -34,8 +34,7 @@ func startCluster(t *testing.T) cluster {
 		}
 	}
 
-	// No controller would remove the finalizer of kubectl delete --cascade=orphan.
-	return cluster{kubetest.StartWithFlags(t, "--enable-garbage-collector=false"), tools}
+	return cluster{kubetest.Start(t), tools}
 }
 
 // terminal runs commands in a new directory, with a namespace of its own.
@@ -67,7 +66,7 @@ func (term terminal) save(name, text string) {
 }
 
 // run runs a script, which must succeed. The command helm is "helm3", or by default "helm4".
-func (term terminal) run(helm, script string) string {
+func (term terminal) run(helm, script string) {
 	term.Helper()
 	command := exec.CommandContext(term.Context(), "bash", "-euo", "pipefail", "-c", script)
 	command.Dir = term.dir
@@ -77,11 +76,9 @@ func (term terminal) run(helm, script string) string {
 		"PATH=" + filepath.Join(term.tools, cmp.Or(helm, "helm4")) + ":" + term.tools + ":" + os.Getenv("PATH"),
 		"ROOT=" + sidecartest.Root,
 	}
-	out, err := command.CombinedOutput()
-	if err != nil {
+	if out, err := command.CombinedOutput(); err != nil {
 		term.Fatalf("%s: %v\n%s", script, err, out)
 	}
-	return string(out)
 }
 
 // workingTree stands for the commit of the version under test.

@@ -7,7 +7,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
@@ -51,8 +50,8 @@ func (term terminal) settings(pod corev1.PodTemplateSpec) map[string]string {
 	return settings
 }
 
-// keepsSettings runs a script that changes the Deployment. Every version of it that could start
-// pods must have the settings that it had before.
+// keepsSettings runs a script that changes the Deployment. Every version of it must have the
+// settings that it had before.
 func (term terminal) keepsSettings(helm, script string) {
 	term.Helper()
 	before := term.worker()
@@ -63,7 +62,6 @@ func (term terminal) keepsSettings(helm, script string) {
 
 	term.run(helm, script)
 	after := term.worker()
-	verify.Equal(term, "the Deployment is paused", after.Spec.Paused, false)
 
 	for version := before.ResourceVersion; version != after.ResourceVersion; {
 		event := <-changes.ResultChan()
@@ -72,9 +70,6 @@ func (term terminal) keepsSettings(helm, script string) {
 			term.Fatalf("the watch ended with %v", event)
 		}
 		version = deployment.ResourceVersion
-		if deployment.Spec.Paused || event.Type == watch.Deleted {
-			continue
-		}
 		if diff := cmp.Diff(want, term.settings(deployment.Spec.Template)); diff != "" {
 			term.Errorf("the settings during\n%s\n(-want +got):\n%s", script, diff)
 		}

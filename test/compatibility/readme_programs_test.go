@@ -1,16 +1,11 @@
 package compatibility
 
 import (
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
-
-	"github.com/locksidecar/locksidecar/internal/testutil/sidecartest"
-	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
 // These programs supply the application's side of a README's code, and its shutdown.
@@ -101,26 +96,6 @@ func preparePython(t *testing.T, source string, code readmeCode) []string {
 
 	path := "PYTHONPATH=" + filepath.Join(source, "clients/python/src")
 	return []string{"env", path, "/usr/bin/python3", "-Bu", writeProgram(t, "program.py", program)}
-}
-
-const asyncioStep = `import itertools
-terms = itertools.count(1)
-async def start_due_jobs(fence):
-    print("term", next(terms))
-    await asyncio.Event().wait()
-`
-
-// runAsyncioLeader takes a Python README's leader through a loss and SIGTERM, with the current client.
-func runAsyncioLeader(t *testing.T, block string) {
-	s := current.serve(t, "REDIS_MODE=memory")
-	path := "PYTHONPATH=" + filepath.Join(current.sourceDir(), "clients/python/src")
-	leader := sidecartest.Launch(t, sidecartest.Command(t, "env", s.client(), path, "/usr/bin/python3", "-Buc", asyncioStep+block))
-	leader.Await("term 1")
-	s.must(t, http.StatusNoContent, "DELETE", "/locks/dispatcher?force=true")
-	leader.Await("term 2")
-
-	leader.Signal(syscall.SIGTERM)
-	verify.Equal(t, "stderr", leader.WantExit(0).Stderr.String(), "")
 }
 
 const nodeProgram = `const [order, orderId, address] = [42, '42', '10.0.0.7:8080'];

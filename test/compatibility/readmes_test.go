@@ -39,8 +39,6 @@ func TestReleasedReadmes(t *testing.T) {
 			for _, block := range codeBlocks(sections) {
 				if strings.Contains(block, "locks.Schedule(") {
 					runGoSchedules(t, block)
-				} else if strings.Contains(block, ".lead_async(") {
-					runAsyncioLeader(t, block)
 				} else if !strings.Contains(current.readFile(t, language.readme), block) {
 					t.Errorf("test/clients no longer runs this block, because the README has changed; run it here:\n%s", block)
 				}

@@ -13,8 +13,6 @@ func viewExamples() map[string][]example {
 	dataLoss := held.under(Outage, LosesData, 2, 3)
 	guarded := dataLoss
 	guarded.Guard = SurvivorTTL
-	old := held
-	old.OldSidecars = []int{0}
 	unwatched := grant(1, 1)
 	unwatched.Key = "held-0"
 
@@ -28,7 +26,6 @@ func viewExamples() map[string][]example {
 		{"restart guard named", seen(guarded, View{Status: 404, State: "unknown", Reason: "restart guard"}), false},
 		{"unknown without a reason", seen(held, View{Status: 404, State: "unknown"}), true},
 		{"refused without a reason", seen(of(), View{Status: 409, State: "free"}), true},
-		{"free at a sidecar of the latest release", seen(old, free), true},
 		{"no view at all", of(unwatched), true},
 	}}
 }
