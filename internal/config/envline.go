@@ -9,7 +9,8 @@ import (
 
 // A settings file is often shared with sh, systemd or Compose, whose parsers disagree. If one of
 // them read another key prefix, a lock would have two holders. This grammar therefore refuses what
-// sh would read differently without an error. It accepts what only sh rejects, such as "A = 1h 30m".
+// sh would assign differently. It accepts two forms that are no assignment in sh, but mean the same
+// to the others: spaces, as in "A = 1h 30m", and & in a URL's query.
 
 const (
 	quotedText = `'[^']*'|"(?:[^"\\$\x60]|\\["\\$\x60])*"` // \x60 is a backtick
@@ -17,9 +18,10 @@ const (
 )
 
 var (
-	// ourLine matches a line that starts with one of our names, or assigns one outside quotes and comments.
-	ourLine = regexp.MustCompile(`(?i)^\s*(?:export\s+)?` + Prefix +
-		`|^(?:['"]|(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^\s#]#|[^'"#])*[\s;&[:^ascii:]])` + Prefix + `\w+\s*=`)
+	// ourLine matches a line that starts with one of our names, also in another syntax, or that
+	// assigns one outside quotes and comments. Ignoring such a line would lose a setting.
+	ourLine = regexp.MustCompile(`(?i)^\s*(?:(?:export|unset|setenv|env)\s+|Environment=['"]?|\$env:|:\s+"?\$\{)?` + Prefix +
+		`|^(?:['"]|(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^\s#]#|[^'"#])*[\s;&[:^ascii:]]['"]?)` + Prefix + `\w+['"]?\s*=`)
 
 	assignment   = regexp.MustCompile(`^[ \t]*(?:export[ \t]+)?(\w+)[ \t]*=(.*)$`)
 	exportOfName = regexp.MustCompile(`^[ \t]*export[ \t]+\w+=[^'"#]*[ \t]['"]*[A-Za-z_][\w'"]*(?:=.*)?` + lineEnd)
@@ -57,15 +59,15 @@ func parseLine(line string) (name, value string, err error) {
 	}
 
 	match := assignment.FindStringSubmatch(line)
-	if match == nil {
-		return "", "", errors.New("write NAME='VALUE', with nothing but export before it")
+	if match == nil || !strings.HasPrefix(strings.ToUpper(match[1]), Prefix) {
+		return "", "", errors.New("write NAME='VALUE' on its own line, with nothing but export before it")
 	}
 
 	name = match[1]
-	switch upper := strings.ToUpper(name); {
-	case !strings.HasPrefix(upper, Prefix), exportOfName.MatchString(line):
+	switch {
+	case exportOfName.MatchString(line):
 		return "", "", errors.New(secondVariable)
-	case name != upper:
+	case name != strings.ToUpper(name):
 		return "", "", errors.New("write the name in upper case")
 	}
 
@@ -94,7 +96,12 @@ func parseValue(text string) (string, error) {
 			return "", errors.New(refusal.cause)
 		}
 	}
-	return strings.Trim(text, " \t"), nil
+
+	value := strings.Trim(text, " \t")
+	if value != strings.TrimSpace(value) {
+		return "", errors.New("its value starts or ends with an invisible character, such as a no-break space; remove that")
+	}
+	return value, nil
 }
 
 func removeQuotes(part string) string {

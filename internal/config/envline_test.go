@@ -18,7 +18,7 @@ func randomLine(random *rand.Rand, name string) string {
 		return text
 	}
 
-	line := pick("", " ", "export ") + name + pick("=", "=", "=", "= ", " = ")
+	line := pick("", " ", "export ") + pick(name, name, name, name, "'"+name+"'") + pick("=", "=", "=", "= ", " = ")
 	for range 1 + random.IntN(2) {
 		quote := pick("", "", "'", `"`)
 		line += quote + text(4) + quote
@@ -55,5 +55,5 @@ func TestAcceptedLineHasTheShellsValue(t *testing.T) {
 		}
 	}
 	verify.AtLeast(t, "refused lines", refused, 500)
-	verify.AtLeast(t, "compared lines", compared, 300)
+	verify.AtLeast(t, "compared lines", compared, 250)
 }

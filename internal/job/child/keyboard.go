@@ -11,29 +11,30 @@ import (
 //
 // A terminal sends the signals for Ctrl-C and Ctrl-\ only to its foreground process group. While
 // that is the command's, neither the holder nor the supervisor receives them, and the command may
-// handle one and exit 0. This process joins that group, and exits after such a key.
+// handle one and exit 0. This process joins that group, and dies of those signals.
 const keyboardName = "locksidecar-keyboard"
 
 // exitAfterSIGQUIT is the code with which Go's runtime exits after that signal.
 const exitAfterSIGQUIT = 2
 
-// The process does its work in init, which runs on the main thread.
+// The process waits for the end of its input in init, which runs on the main thread. The kernel
+// delivers a signal to that thread, so an earlier signal takes effect before the read returns.
 func init() {
 	if len(os.Args) != 2 || os.Args[0] != keyboardName {
 		return
 	}
 
-	// It must keep watching if the command survives one of these.
-	signal.Ignore(syscall.SIGHUP, syscall.SIGTERM, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
+	// A job can signal its own group, as timeout does.
+	signal.Ignore(syscall.SIGHUP, syscall.SIGTERM, syscall.SIGABRT)
+	acceptOnlyFromTerminal(syscall.SIGINT)
+	acceptOnlyFromTerminal(syscall.SIGQUIT)
 
 	// It joins the group only now. If the terminal suspended the group between the fork and
 	// the exec of this process, the supervisor would block, and enforce no deadline.
 	group, _ := strconv.Atoi(os.Args[1])
-	join := func() { _ = syscall.Setpgid(0, group) } // fails if the command has exited
+	_ = syscall.Setpgid(0, group) // fails if the command has exited
 
-	if sig := awaitKey(join); sig != 0 {
-		os.Exit(signalExitCode(sig))
-	}
+	_, _ = os.Stdin.Read(make([]byte, 1))
 	os.Exit(0)
 }
 

@@ -19,14 +19,6 @@ func killGroupAtExit(int) error { return nil }
 
 func processAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// awaitKey calls join, and waits for the end of the input. SIGINT and SIGQUIT from any sender
-// end the process instead.
-func awaitKey(join func()) syscall.Signal {
-	join()
-	_, _ = os.Stdin.Read(make([]byte, 1))
-	return 0
-}
-
 // suspendSelf suspends this process until it receives SIGCONT. It sleeps because
 // the signal may be delivered to another thread while this one keeps running.
 func suspendSelf() {
