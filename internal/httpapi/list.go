@@ -86,7 +86,7 @@ func (h *handler) listLocal(w http.ResponseWriter) {
 
 	list := newListWriter(w)
 	for _, entry := range entries {
-		list.add(wireEntry(entry))
+		list.add(new(wireEntry(entry)))
 	}
 	list.finish("")
 }

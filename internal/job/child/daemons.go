@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"path"
 	"slices"
 	"strings"
 )
@@ -38,13 +39,18 @@ func describeChildren() []string {
 		if p.parent != os.Getpid() {
 			continue
 		}
-		name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.pid))
-
-		// The timer of BusyBox's timeout is a daemon. It runs nothing, and exits within a second.
-		isTimer := string(name) == "timeout\n" && !slices.ContainsFunc(processes, func(q process) bool { return q.parent == p.pid })
-		if err == nil && !isTimer {
+		if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.pid)); err == nil && !isTimer(p, processes) {
 			children = append(children, fmt.Sprintf("%q (PID %d)", bytes.TrimSuffix(name, []byte("\n")), p.pid))
 		}
 	}
 	return children
+}
+
+// isTimer reports whether p is a timeout that runs nothing. BusyBox's leaves such a daemon after
+// each command, for up to a second.
+func isTimer(p process, all []process) bool {
+	commandLine, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.pid))
+	program, arguments, _ := strings.Cut(string(commandLine), "\x00")
+	isTimeout := path.Base(program) == "timeout" || path.Base(program) == "busybox" && strings.HasPrefix(arguments, "timeout\x00")
+	return isTimeout && !slices.ContainsFunc(all, func(other process) bool { return other.parent == p.pid })
 }
