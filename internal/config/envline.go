@@ -15,13 +15,16 @@ import (
 const (
 	quotedText = `'[^']*'|"(?:[^"\\$\x60]|\\["\\$\x60])*"` // \x60 is a backtick
 	lineEnd    = `(?:[ \t]+#.*|[ \t]*)$`
+
+	// beforeOurName has the ways in which shells, Dockerfiles and systemd units set a variable.
+	beforeOurName = `(?:export|unset|setenv|env)\s+|export\b[^#]*\s['"]|(?-i:Environment)=['"]?|\$env:|:\s+"?\$\{`
 )
 
 var (
 	// ourLine matches a line that starts with one of our names, also in another syntax, or that
 	// assigns one outside quotes and comments. Ignoring such a line would lose a setting.
-	ourLine = regexp.MustCompile(`(?i)^\s*(?:(?:export|unset|setenv|env)\s+|Environment=['"]?|\$env:|:\s+"?\$\{)?` + Prefix +
-		`|^(?:['"]|(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^\s#]#|[^'"#])*[\s;&[:^ascii:]]['"]?)` + Prefix + `\w+['"]?\s*=`)
+	ourLine = regexp.MustCompile(`(?i)^\s*(?:` + beforeOurName + `)?` + Prefix +
+		`|^(?:['"]|(?:'[^']*'|"(?:[^"\\]|\\.)*"|[^\s#]#|[^'"#])*[\s;&[:^ascii:]])` + Prefix + `\w+['"]?\s*=`)
 
 	assignment   = regexp.MustCompile(`^[ \t]*(?:export[ \t]+)?(\w+)[ \t]*=(.*)$`)
 	exportOfName = regexp.MustCompile(`^[ \t]*export[ \t]+\w+=[^'"#]*[ \t]['"]*[A-Za-z_][\w'"]*(?:=.*)?` + lineEnd)
