@@ -17,12 +17,13 @@ func (s *supervisor) reportDaemons() {
 	}
 
 	const adviceForOne = "continues without the lock; if it needs the lock, keep it in the foreground"
-	if !canListProcesses() {
+	processes := listProcesses()
+	if !slices.ContainsFunc(processes, isChild) { // /proc is missing, or hides other users' processes
 		s.logf("a daemon %s", adviceForOne)
 		return
 	}
 
-	switch daemons := describeChildren(); len(daemons) {
+	switch daemons := describeChildren(processes); len(daemons) {
 	case 0:
 	case 1:
 		s.logf("the daemon %s %s", daemons[0], adviceForOne)
@@ -31,12 +32,13 @@ func (s *supervisor) reportDaemons() {
 	}
 }
 
-// describeChildren returns the quoted name and the PID of each child of this process.
-func describeChildren() []string {
+func isChild(p process) bool { return p.parent == os.Getpid() }
+
+// describeChildren returns the quoted name and the PID of each child of this process, except timers.
+func describeChildren(processes []process) []string {
 	var children []string
-	processes := listProcesses()
 	for _, p := range processes {
-		if p.parent != os.Getpid() {
+		if !isChild(p) {
 			continue
 		}
 		if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.pid)); err == nil && !isTimer(p, processes) {
