@@ -1,24 +1,48 @@
 package record_test
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/locksidecar/locksidecar/internal/store"
 	"github.com/locksidecar/locksidecar/internal/testutil/recordtest"
 	"github.com/locksidecar/locksidecar/internal/testutil/storetest"
 )
 
-func TestConformance(t *testing.T) {
+func TestConformance(t *testing.T) { testConformance(t, 0) }
+
+// On a busy machine, the suite can meet a slow commit of a real server, which a process remembers.
+func TestConformanceAfterASlowWrite(t *testing.T) { testConformance(t, 9*time.Second) }
+
+func testConformance(t *testing.T, firstWrite time.Duration) {
 	for _, kind := range kinds {
 		t.Run(kind.name, func(t *testing.T) {
 			storetest.ConformanceInVirtualTime(t, func(t *testing.T, processes int) storetest.Fixture {
 				w := newWorld(t, kind)
 				var stores []store.Store
 				for range processes {
-					stores = append(stores, w.newProcess())
+					p := w.newProcess()
+					if firstWrite > 0 {
+						w.writeSlowly(p, firstWrite)
+					}
+					stores = append(stores, p)
 				}
 				return recordtest.Fixture(t, w.backend, stores)
 			})
 		})
 	}
+}
+
+// writeSlowly acquires and releases another key, with a release that takes the given time.
+func (w *world) writeSlowly(p process, took time.Duration) {
+	c, _ := w.hold(p, store.ClaimSpec{Key: "another/lock"})
+	p.link.setInterceptor(func(_ context.Context, method string, send func() error) error {
+		if method == "Swap" {
+			time.Sleep(took)
+		}
+		return send()
+	})
+	w.release(c, 0)
+	p.link.setInterceptor(nil)
 }

@@ -95,6 +95,9 @@ const (
 	// condition true.
 	patience     = 2 * maxStall
 	pollInterval = 20 * time.Millisecond
+
+	// recovery is the patience for what a store avoids during the minute after a slow call.
+	recovery = time.Minute + patience
 )
 
 // test provides the steps of a case. A step with an unexpected result fails the test.
@@ -110,11 +113,13 @@ func (t *test) context() context.Context {
 	return ctx
 }
 
-// claim creates a claim in a process. The defaults are key, longTTL and note.
+// claim creates a claim in a process. The defaults are key, longTTL, note and no renewals. After one
+// slow call, a store may otherwise keep waiters out of the queue to protect the holder's renewal.
 func (t *test) claim(process int, spec store.ClaimSpec) store.Claim {
 	spec.Key = cmp.Or(spec.Key, key)
 	spec.TTL = cmp.Or(spec.TTL, longTTL)
 	spec.Note = cmp.Or(spec.Note, note)
+	spec.Renewals = cmp.Or(spec.Renewals, store.NoRenewals)
 	return t.Stores[process].Claim(spec)
 }
 
@@ -186,7 +191,7 @@ func (t *test) wantHeld(c store.Claim) {
 
 func (t *test) renew(c store.Claim, ttl time.Duration, want error) {
 	t.Helper()
-	if err := c.Renew(t.context(), store.Renewal{TTL: ttl, Note: note}); !errors.Is(err, want) {
+	if err := c.Renew(t.context(), store.Renewal{TTL: ttl, Note: note, Renewals: store.NoRenewals}); !errors.Is(err, want) {
 		t.Fatalf("Renew(%v) = %v, want %v", ttl, err, want)
 	}
 }
@@ -248,7 +253,12 @@ func (t *test) wantTTL(ttl time.Duration) {
 // eventually polls until the condition is true.
 func (t *test) eventually(what string, condition func() bool) {
 	t.Helper()
-	if !verify.Poll(patience, pollInterval, condition) {
+	t.within(patience, what, condition)
+}
+
+func (t *test) within(timeout time.Duration, what string, condition func() bool) {
+	t.Helper()
+	if !verify.Poll(timeout, pollInterval, condition) {
 		t.Fatalf("timed out waiting for %s", what)
 	}
 }
