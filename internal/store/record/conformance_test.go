@@ -28,13 +28,16 @@ func testConformance(t *testing.T, firstWrite time.Duration) {
 					}
 					stores = append(stores, p)
 				}
-				return recordtest.Fixture(t, w.backend, stores)
+
+				fixture := recordtest.Fixture(t, w.backend, stores)
+				fixture.RemembersStalls = firstWrite > 0 // virtual time has no other stall
+				return fixture
 			})
 		})
 	}
 }
 
-// writeSlowly acquires and releases another key, with a release that takes the given time.
+// writeSlowly acquires and releases another key, with a release that takes the given virtual time.
 func (w *world) writeSlowly(p process, took time.Duration) {
 	c, _ := w.hold(p, store.ClaimSpec{Key: "another/lock"})
 	p.link.setInterceptor(func(_ context.Context, method string, send func() error) error {

@@ -17,7 +17,8 @@ const maxPutAttempts = 100
 // Fixture returns a conformance fixture for stores whose records b can reach.
 func Fixture(t testing.TB, b record.Backend, stores []store.Store) storetest.Fixture {
 	return storetest.Fixture{
-		Stores: stores,
+		Stores:          stores,
+		RemembersStalls: true,
 		Put: func(key store.Key, value string, ttl time.Duration) {
 			if err := Put(b, key, value, ttl); err != nil {
 				t.Fatalf("cannot overwrite %q: %v", key, err)

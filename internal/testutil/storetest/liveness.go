@@ -15,7 +15,7 @@ import (
 var livenessCases = []testCase{
 	{"only a live writer keeps readers out", func(t *test) {
 		behindWriter := func(key store.Key, process int) (writer, reader store.Claim) {
-			t.wantGranted(t.claim(0, store.ClaimSpec{Key: key, Limit: store.Shared, TTL: 2 * recovery}))
+			t.wantGranted(t.claim(0, store.ClaimSpec{Key: key, Limit: store.Shared, TTL: longTTL + t.recovery()}))
 			writer = t.claim(process, store.ClaimSpec{Key: key, Waits: true})
 			t.wantRefused(writer)
 			reader = t.claim(2, store.ClaimSpec{Key: key, Limit: store.Shared, Waits: true})
@@ -30,7 +30,7 @@ var livenessCases = []testCase{
 			t.wantRefused(liveWriter)
 			t.wantRefused(excluded)
 		}
-		t.within(recovery, "the reader behind the dead writer", func() bool {
+		t.within(t.recovery(), "the reader behind the dead writer", func() bool {
 			pollLive()
 			return t.acquire(admitted).Fence > 0
 		})
@@ -42,7 +42,7 @@ var livenessCases = []testCase{
 		round := 0
 
 		// A stall can end the lock, or make a store postpone the waiters, so allow some retries.
-		t.within(recovery, "a queue of two", func() bool {
+		t.within(t.recovery(), "a queue of two", func() bool {
 			round++
 			keyFor := func(r store.Renewals) store.Key { return store.Key(fmt.Sprint(r, round)) }
 			for _, r := range untested {

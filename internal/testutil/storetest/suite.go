@@ -36,6 +36,10 @@ type Fixture struct {
 	// ReleaseLag is how long a lock can still be reported as held after its release has returned.
 	// Redlock does not wait for every node. It is 0 for the other stores.
 	ReleaseLag time.Duration
+
+	// RemembersStalls means that a call can be slow, and that the store then protects renewals for
+	// a minute: it keeps waiters out of the queue, and passes no dead writer.
+	RemembersStalls bool
 }
 
 // Pod is the holder label of the stores in a Fixture.
@@ -95,9 +99,6 @@ const (
 	// condition true.
 	patience     = 2 * maxStall
 	pollInterval = 20 * time.Millisecond
-
-	// recovery is the patience for what a store avoids during the minute after a slow call.
-	recovery = time.Minute + patience
 )
 
 // test provides the steps of a case. A step with an unexpected result fails the test.
@@ -113,13 +114,28 @@ func (t *test) context() context.Context {
 	return ctx
 }
 
-// claim creates a claim in a process. The defaults are key, longTTL, note and no renewals. After one
-// slow call, a store may otherwise keep waiters out of the queue to protect the holder's renewal.
+// renewals returns what holders announce. With none, a stall cannot keep waiters out of the queue.
+func (t *test) renewals() store.Renewals {
+	if t.RemembersStalls {
+		return store.NoRenewals
+	}
+	return store.ScheduledRenewals
+}
+
+// recovery returns the patience for what a store avoids after a stall.
+func (t *test) recovery() time.Duration {
+	if t.RemembersStalls {
+		return time.Minute + patience
+	}
+	return patience
+}
+
+// claim creates a claim in a process. The defaults are key, longTTL and note.
 func (t *test) claim(process int, spec store.ClaimSpec) store.Claim {
 	spec.Key = cmp.Or(spec.Key, key)
 	spec.TTL = cmp.Or(spec.TTL, longTTL)
 	spec.Note = cmp.Or(spec.Note, note)
-	spec.Renewals = cmp.Or(spec.Renewals, store.NoRenewals)
+	spec.Renewals = cmp.Or(spec.Renewals, t.renewals())
 	return t.Stores[process].Claim(spec)
 }
 
@@ -191,7 +207,7 @@ func (t *test) wantHeld(c store.Claim) {
 
 func (t *test) renew(c store.Claim, ttl time.Duration, want error) {
 	t.Helper()
-	if err := c.Renew(t.context(), store.Renewal{TTL: ttl, Note: note, Renewals: store.NoRenewals}); !errors.Is(err, want) {
+	if err := c.Renew(t.context(), store.Renewal{TTL: ttl, Note: note, Renewals: t.renewals()}); !errors.Is(err, want) {
 		t.Fatalf("Renew(%v) = %v, want %v", ttl, err, want)
 	}
 }
