@@ -2,12 +2,12 @@
 # compiled binary (release/oci), without pulling a base image.
 #
 # exec inherits the application's GODEBUG, and Go refuses to start with a value that it has removed.
-# Before you change the Go version, add its removed values (https://go.dev/doc/godebug#history)
-# to docs/compatibility.md#go, and write an upgrade step.
+# Before you change the Go version, look up its removed values (https://go.dev/doc/godebug#history),
+# and write an upgrade step.
 #
 # The GitHub workflow reads its Go version from the next line. It names no patch release, so that
 # each build gets the newest security fixes. The tested versions in
-# docs/compatibility.md#go can be older.
+# docs/operate/upgrading.md#compatibility can be older.
 FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

@@ -32,7 +32,7 @@ func TestLinks(t *testing.T) {
 
 // Error messages, comments, charts and the OpenAPI document refer to pages too.
 func TestReferencesInSources(t *testing.T) {
-	const reference = `(?:[\s("']|blob/main/)((?:docs|examples)/[\w/-]+\.\w+(?:#[\w-]+)?)`
+	const reference = `(?:[\s("']|blob/main/)((?:(?:docs|examples|contributing)/[\w/-]+\.\w+|CHANGELOG\.md)(?:#[\w-]+)?)`
 
 	sources := readFiles(t, ".go", ".lua", ".html", ".yaml", ".yml", ".json", ".tpl", ".txt", ".sh", ".service", "Makefile")
 	for source, text := range sources {
@@ -45,7 +45,7 @@ func TestReferencesInSources(t *testing.T) {
 // A page may abbreviate a path by omitting leading directories.
 func TestNamedFiles(t *testing.T) {
 	const (
-		fromRoot   = "[\\s`](?:\\./)?((?:acceptance|bench|charts|cmd|docs|e2e|examples|internal|robustness|tools)/[\\w./-]*\\w)"
+		fromRoot   = "[\\s`](?:\\./)?((?:acceptance|bench|charts|cmd|contributing|docs|e2e|examples|internal|robustness|tools)/[\\w./-]*\\w)"
 		sourceFile = "`(\\w[\\w./-]*\\.(?:go|lua|md|tpl))`"
 	)
 

@@ -8,7 +8,10 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-const kindPage = "../docs/deploy/kind.md"
+const (
+	kindHeading    = "## Try it on kind"
+	cleanUpHeading = "### Clean up"
+)
 
 // TestKindAsDocumented runs the page's commands in a shell. Test images
 // stand in for the images that the commands do not build.
@@ -29,12 +32,12 @@ func TestKindAsDocumented(t *testing.T) {
 }
 
 func followKindPage(t *testing.T, term terminal) {
-	defer term.run(commandsOf(t, kindPage, "## Clean up") + uninstallChart)
+	defer term.run(commandsOf(t, kubernetesGuide, cleanUpHeading) + uninstallChart)
 
-	blocks := blocksOf(t, kindPage, "## Watch a takeover", "sh")
+	blocks := blocksOf(t, kubernetesGuide, kindHeading, "sh")
 	term.run(blocks[0] + blocks[1])
-	term.follow(blocksOf(t, kindPage, "## Watch a takeover", "console")[0])
-	term.run("kubectl apply -f examples/kubernetes/curl.yaml") // which the page recommends next
+	term.follow(blocksOf(t, kubernetesGuide, kindHeading, "console")[0])
+	term.run("kubectl apply -f examples/kubernetes/curl.yaml")
 	term.run(blocks[2])
 
 	s := term.inNamespace("default")

@@ -113,8 +113,8 @@ func (o operator) cli(arguments string) string {
 
 // The reader has tried the example on kind first.
 func (o operator) install() {
-	tried, _, _ := strings.Cut(commandsOf(o.T, kindPage, "## Watch a takeover"), "helm test")
-	o.run(tried + commandsOf(o.T, kindPage, "## Clean up"))
+	tried, _, _ := strings.Cut(commandsOf(o.T, kubernetesGuide, kindHeading), "helm test")
+	o.run(tried + commandsOf(o.T, kubernetesGuide, cleanUpHeading))
 	o.installForProduction()
 
 	o.inNamespace(o.home).deployTurns("worker", curlTurns, nil)
@@ -178,7 +178,7 @@ func (o operator) wantStoredGuard(period time.Duration) {
 
 func (o operator) rotatePassword() {
 	start := time.Now()
-	blocks := o.blocks(chartPage, "### Rotate a Redis password")
+	blocks := o.blocks(redisPage, "## Rotate a password")
 
 	// With the same password in both files, the second block would remove the only one.
 	o.run(`printf %s "$(cat password)" >new-password`)

@@ -41,7 +41,7 @@ asyncio.run(main())`
 // Like a library's once, the command must run different IDs in parallel, and each of them once.
 func TestAdviceToReplaceOnceWithExec(t *testing.T) {
 	t.Parallel()
-	flags := findAll(t, "docs/failures.md", "Use `(--id.*?)` in place of `once`")[0][1]
+	flags := findAll(t, "docs/guarantees.md", "Use `(--id.*?)` in place of `once`")[0][1]
 	term := newTerminal(t, sidecartest.Start(t))
 	startRun := func(id, options, work string) *sidecartest.Process {
 		return term.start(fmt.Sprintf("exec locksidecar exec %s %s send-invoice -- sh -c %s", strings.Replace(flags, "ID", id, 1), options, shellQuote(work)))
@@ -60,7 +60,7 @@ func TestAdviceToReplaceOnceWithExec(t *testing.T) {
 // Without the token, the repetition releases the lock of the next worker on that sidecar.
 func TestAdviceToRepeatADelete(t *testing.T) {
 	t.Parallel()
-	parameter := findAll(t, "docs/guides/http-clients.md", "Repeat a DELETE.*Send the `(\\w+)`")[0][1]
+	parameter := findAll(t, curlGuide, "Repeat a DELETE.*Send the `(\\w+)`")[0][1]
 	sidecar := sidecartest.Start(t)
 
 	token := regexp.MustCompile(`"fencing_token":(\d+)`).FindStringSubmatch(sidecar.Must(201, "POST", "/locks/report", ""))[1]

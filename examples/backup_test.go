@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -22,20 +21,13 @@ func leaveToBackupTest(_ *testing.T, r *reader) { r.next("sh") }
 
 var backupCommand = regexp.MustCompile(`bash [^'\n]*'pg_dump [^']*'`)
 
-// linkedBackup returns the command that a guide links to. The link, and the warning beside it,
-// must precede the guide's first command.
-func linkedBackup(t *testing.T, guide string) string {
+// advisedBackup returns the command that the rules give as an example.
+func advisedBackup(t *testing.T) string {
 	t.Helper()
-	link := findAll(t, guide, "\\A(?s:.*?)\\*\\*Put a pipe.*`pipefail`.*\\[example of a backup\\]\\((.*?)#(.*?)\\)")[0]
-	if strings.Contains(link[0], "```") {
-		t.Errorf("%s has a command before its warning about pipes", guide)
-	}
-
-	heading := "(?is)\n## " + strings.ReplaceAll(link[2], "-", " ") + "\n.*?\n## "
-	return backupCommand.FindString(findAll(t, path.Join(path.Dir(guide), link[1]), heading)[0][0])
+	return findAll(t, rulesPage, backupCommand.String())[0][0]
 }
 
-// The help and the reference must show the pipe before any other command.
+// The help and the rules must show the pipe before any other command.
 func TestBackupThroughAPipe(t *testing.T) {
 	help := func(command string) string {
 		return start(t, new(sidecartest.Process), sidecartest.Binary(t), command, "--help").WantExit(0).Stdout.String()
@@ -46,7 +38,7 @@ func TestBackupThroughAPipe(t *testing.T) {
 		text string
 		run  func(*backupHosts)
 	}{
-		"exec.md":         {readFile(t, "docs/exec.md"), (*backupHosts).underExec},
+		"the rules":       {readFile(t, rulesPage), (*backupHosts).underExec},
 		"exec --help":     {help("exec"), (*backupHosts).underExec},
 		"schedule --help": {help("schedule"), (*backupHosts).underSchedule},
 	} {
@@ -63,9 +55,8 @@ func TestBackupThroughAPipe(t *testing.T) {
 
 	t.Run("Alpine", func(t *testing.T) {
 		t.Parallel()
-		const page = "docs/exec.md"
-		shell := findAll(t, page, "On Alpine.* write `(.*?)`")[0][1]
-		_, script, _ := strings.Cut(backupCommand.FindString(readFile(t, page)), " -ec")
+		shell := findAll(t, rulesPage, "On Alpine.* write `(.*?)`")[0][1]
+		_, script, _ := strings.Cut(advisedBackup(t), " -ec")
 		newBackupHosts(t, "busybox "+shell+script).underExec()
 	})
 }
@@ -147,11 +138,11 @@ func (h *backupHosts) underSchedule() {
 	h.runSchedule("locksidecar schedule --attempts 1 backup '@every 1s'")
 }
 
-// scheduleBackup runs a block of a guide, with the linked backup in place of its command.
-func scheduleBackup(t *testing.T, guide, block string) {
+// scheduleBackup runs a block of a guide, with the advised backup in place of its command.
+func scheduleBackup(t *testing.T, block string) {
 	job, _, _ := strings.Cut(everySecond(block), " -- ")
 	job = strings.Replace(job, "nightly-report", "backup", 1)
-	newBackupHosts(t, linkedBackup(t, guide)).runSchedule(job)
+	newBackupHosts(t, advisedBackup(t)).runSchedule(job)
 }
 
 func (h *backupHosts) runSchedule(job string) {

@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +55,7 @@ func TestCurlSnippets(t *testing.T) {
 // hasOwnTest reports whether a block is a transcript that TestBareCalls runs.
 func hasOwnTest(t *testing.T, page, code string) bool {
 	t.Helper()
-	return slices.Contains(pagesWithBareCalls, page) && code == findBlock(t, page, "curl")
+	return page == "README.md" && code == findBlock(t, page, "curl")
 }
 
 // A proxy that refuses every request stands in for one that cannot reach the pod's localhost.
@@ -67,32 +66,30 @@ func TestAdviceForHTTPProxy(t *testing.T) {
 	sidecar := sidecartest.Start(t)
 	environment := "PATH=" + os.Getenv("PATH") + " http_proxy=" + proxy.URL + " no_proxy=.svc"
 
-	for i, page := range []string{httpGuide, "docs/operate/troubleshooting.md"} {
-		advice := findAll(t, page, "`(\\S+)` to both `(\\w+)` and `(\\w+)`")[0]
-		variables := fmt.Sprintf("%[2]s=%[1]s %[3]s=%[1]s", advice[1], advice[2], advice[3])
-		busyBoxOption := findAll(t, page, "`(-Y \\w+)`")[0][1]
+	advice := findAll(t, curlGuide, "`(\\S+)` to both `(\\w+)` and `(\\w+)`")[0]
+	variables := fmt.Sprintf("%[2]s=%[1]s %[3]s=%[1]s", advice[1], advice[2], advice[3])
+	busyBoxOption := findAll(t, curlGuide, "`(-Y \\w+)`")[0][1]
 
-		for j, client := range []struct{ command, option string }{
-			{"curl -fsS -X POST", ""},
-			{"wget -qO- --post-data=", ""},
-			{"busybox wget -qO- --post-data=", busyBoxOption},
-		} {
-			url := fmt.Sprintf("%s/locks/%d-%d", strings.Replace(sidecar.URL, "127.0.0.1", "localhost", 1), i, j)
-			run := func(words ...string) *sidecartest.Process {
-				return start(t, sidecar, strings.Fields("env -i "+environment+" "+strings.Join(words, " "))...)
-			}
-
-			if run(client.command, url).WaitExit() == 0 {
-				t.Fatalf("%s succeeded without the advice, so it does not use the proxy", client.command)
-			}
-			run(variables, client.command, client.option, url).WantExit(0, `"held"`)
+	for i, client := range []struct{ command, option string }{
+		{"curl -fsS -X POST", ""},
+		{"wget -qO- --post-data=", ""},
+		{"busybox wget -qO- --post-data=", busyBoxOption},
+	} {
+		url := fmt.Sprintf("%s/locks/%d", strings.Replace(sidecar.URL, "127.0.0.1", "localhost", 1), i)
+		run := func(words ...string) *sidecartest.Process {
+			return start(t, sidecar, strings.Fields("env -i "+environment+" "+strings.Join(words, " "))...)
 		}
+
+		if run(client.command, url).WaitExit() == 0 {
+			t.Fatalf("%s succeeded without the advice, so it does not use the proxy", client.command)
+		}
+		run(variables, client.command, client.option, url).WantExit(0, `"held"`)
 	}
 }
 
 func TestHeartbeatGuideStatesTheValidity(t *testing.T) {
 	t.Parallel()
-	stated := findAll(t, httpGuide, "validity ends,\\** about ([\\d.]+) s after the last renewal with a `ttl` of (\\d+) s")[0]
+	stated := findAll(t, curlGuide, "validity ends,\\** about ([\\d.]+) s after the last renewal with a `ttl` of (\\d+) s")[0]
 	var grant struct {
 		ValidForMS float64 `json:"valid_for_ms"`
 	}

@@ -15,7 +15,7 @@ import (
 func pages() []string {
 	guides, _ := fs.Glob(os.DirFS(sidecartest.Root), "docs/guides/*.md") // the pattern is valid
 	guides = slices.DeleteFunc(guides, func(page string) bool { return page == "docs/guides/jobs.md" })
-	return append(guides, "README.md", execPage, runningOncePage)
+	return append(guides, "README.md", rulesPage)
 }
 
 // TestGuides runs every code block of the README and the guides, and fails if it has no

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	execPage        = "docs/exec.md"
-	runningOncePage = "docs/running-once.md"
+	execPage  = "docs/guides/exec.md"
+	rulesPage = "docs/before-production.md"
 )
 
 // A pod of migration.yaml is deleted while the server works for it, and the next pod repeats the
 // migration. The rows with 200 invoices show why each piece of advice is needed.
 func TestAdviceForSQL(t *testing.T) {
-	advised := findAll(t, execPage, "`(psql .*?-f) FILE`")[0][1]
+	advised := findAll(t, rulesPage, "`(psql .*?-f) FILE`")[0][1]
 	const (
 		slowStatement = "CREATE TRIGGER slow AFTER INSERT ON invoices EXECUTE FUNCTION pause();"
 		slowCommit    = "CREATE CONSTRAINT TRIGGER slow AFTER INSERT ON invoices INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pause();"
@@ -76,8 +76,6 @@ func TestAdviceForSQL(t *testing.T) {
 
 // The first upload of a backup fails, so the Job starts another pod. A third pod is a duplicate start.
 func TestAdviceForInitContainer(t *testing.T) {
-	findAll(t, runningOncePage, "An init container prepares files.*`emptyDir`.*`--id` only in the container that completes the job")
-
 	for name, tt := range map[string]struct{ initCommand, uploaded string }{
 		"run ID in both containers":         {"locksidecar exec --id 1 dump --", ""},
 		"run ID only in the last container": {"locksidecar exec dump --", "second"},
@@ -192,9 +190,8 @@ func TestFailedDaemonCountsAsASuccess(t *testing.T) {
 	term.start(job).WantExit(0, "skipped")
 }
 
-func TestOnlyTheCommandGetsARemovedGODEBUG(t *testing.T) {
-	t.Parallel()
-	line := findAll(t, "docs/compatibility.md", `(?m)^GODEBUG=.*`)[0][0]
+func passOnRemovedGODEBUG(t *testing.T, r *reader) {
+	line := r.next("sh")
 	term := newTerminal(t, sidecartest.Start(t))
 	term.saveProgram("report.sh", `echo "got $GODEBUG"; exit 3`)
 

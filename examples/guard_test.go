@@ -16,8 +16,8 @@ import (
 func TestExamplesUseTheDefaultRestartGuard(t *testing.T) {
 	setting := regexp.MustCompile(`restartGuard[=:]|RESTART_GUARD[=,:]`)
 	for _, file := range []string{
-		productionPage, kindPage, hostsPage, "docs/deploy/kustomize.md", "charts/locksidecar-lib/README.md",
-		"README.md", "examples/compose/compose.yaml", "examples/kubernetes/curl.yaml", "examples/kubernetes/curl-without-chart.yaml",
+		productionPage, kubernetesPage, hostsPage, "docs/deploy/kustomize.md", "charts/locksidecar-lib/README.md",
+		"examples/compose/compose.yaml", "examples/kubernetes/curl.yaml", "examples/kubernetes/curl-without-chart.yaml",
 		"examples/kubernetes/job.yaml", "examples/kubernetes/kustomize/kustomization.yaml",
 	} {
 		if match := setting.FindString(readFile(t, file)); match != "" {
@@ -44,12 +44,12 @@ func TestExamplesWaitForLongerThanTheRestartGuard(t *testing.T) {
 
 	// The pod on kind and the webhook have a running sidecar. redis-py's parameter is only translated.
 	notAJob := regexp.MustCompile(`kubectl exec -q b|create-invoice|blocking_timeout`)
-	files := append(pages(), jobsGuide, redisPage, redisAdministrationPage, "docs/operate/upgrading.md", productionPage, kindPage,
+	files := append(pages(), jobsGuide, redisPage, redisAdministrationPage, "docs/operate/upgrading.md", productionPage, kubernetesPage,
 		"docs/commands.md", "docs/deploy/release-on-exit.md",
 		"clients/python/README.md", "examples/python/once.py", "examples/shell/bound.sh",
 		"examples/python/stock.py", "examples/python/worker.py", "examples/python/workers.py")
 
-	// docs/guides/http-clients.md asks for a read timeout of at least the wait and 10 s.
+	// docs/guides/curl.md asks for a read timeout of at least the wait and 10 s.
 	for _, script := range heartbeatWorkers {
 		file := "examples/" + script
 		files = append(files, file)

@@ -109,8 +109,8 @@ func runCronJobWithCurl(t *testing.T, r *reader) {
 	command = strings.ReplaceAll(command, `\%`, "%")
 
 	sidecar := sidecartest.Start(t)
-	wait := findAll(t, httpGuide, "replace `wait=1m` with `(.*?)`")[0][1]
-	once := strings.Replace(pointAt(sidecar, findBlock(t, httpGuide, "lock_id=")), "wait=1m", wait, 1)
+	wait := findAll(t, recipesPage, "replace `wait=1m` with `(.*?)`")[0][1]
+	once := strings.Replace(pointAt(sidecar, findBlock(t, recipesPage, "lock_id=")), "wait=1m", wait, 1)
 	startReplica := func(now, work string) *sidecartest.Process {
 		term := newTerminal(t, sidecar)
 		term.saveProgram("once", once)
@@ -142,7 +142,7 @@ func runCronJobWithCurl(t *testing.T, r *reader) {
 
 func exportSinceLastSuccess(t *testing.T, r *reader) {
 	printed := r.next("sh")
-	direct := findAll(t, "docs/running-once.md", "`status` needs its own `(.*?)`")[0][1]
+	direct := findAll(t, recipesPage, "`status` needs its own `(.*?)`")[0][1]
 	for name, flag := range map[string]string{"sidecar": "", "direct": strings.Replace(direct, "/etc/", "", 1)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -186,7 +186,7 @@ func exportSinceLastSuccess(t *testing.T, r *reader) {
 
 // Bash ignores SIGQUIT, and continues after SIGINT if its command has handled that signal.
 func TestStoppedOnceRecordsNoSuccess(t *testing.T) {
-	const name = "http-clients.md/Process a message once"
+	const name = "recipes.md/Run once with curl"
 	const work = `trap 'exit 0' TERM INT QUIT; echo working; while :; do sleep 0.05; done`
 	once := map[string]wrapper{name: manualWrappers(t)[name]}
 

@@ -62,7 +62,7 @@ func manualScripts(t *testing.T) map[string]printedScript {
 	quotedJob := regexp.MustCompile(`(?s)locksidecar exec .* -- sh (-\w+) '([^']*)'`)
 	withRunID := []string{"locksidecar", "exec", "--id=1", "job", "--"}
 
-	for _, page := range append(pages(), jobsGuide, kindPage) {
+	for _, page := range append(pages(), jobsGuide, kubernetesPage) {
 		for i, block := range readBlocks(t, page) {
 			name := fmt.Sprint(path.Base(page), "/", i+1)
 			if job := quotedJob.FindStringSubmatch(block.code); job != nil {

@@ -25,36 +25,32 @@ func findBlock(t *testing.T, page, text string) string {
 	return ""
 }
 
-// pagesWithBareCalls begin with a POST, a GET and a DELETE that have no parameters.
-var pagesWithBareCalls = []string{"README.md", httpGuide}
-
+// The README begins with a POST, a GET and a DELETE that have no parameters.
 func TestBareCalls(t *testing.T) {
-	for _, page := range pagesWithBareCalls {
-		calls := regexp.MustCompile(`(?m)^\$ (.*)`).FindAllStringSubmatch(findBlock(t, page, "curl"), -1)
-		if len(calls) != 3 {
-			t.Fatalf("%s begins with the commands %q, want a POST, a GET and a DELETE", page, calls)
-		}
-		acquire, check, release := calls[0][1], calls[1][1], calls[2][1]
-		code := strings.Join([]string{"set -e", acquire, `echo "working"`, check, release}, "\n")
+	calls := regexp.MustCompile(`(?m)^\$ (.*)`).FindAllStringSubmatch(findBlock(t, "README.md", "curl"), -1)
+	if len(calls) != 3 {
+		t.Fatalf("the README begins with the commands %q, want a POST, a GET and a DELETE", calls)
+	}
+	acquire, check, release := calls[0][1], calls[1][1], calls[2][1]
+	code := strings.Join([]string{"set -e", acquire, `echo "working"`, check, release}, "\n")
 
-		for name, test := range map[string]func(snippet){
-			"second copy fails":                         snippet.refusesSecondCopy,
-			"fails without its store":                   snippet.failsWithoutStore,
-			"loss is a failure":                         snippet.failsAfterLoss,
-			"crash with release-on-exit frees the lock": snippet.freesLockWithContainer,
-		} {
-			t.Run(page+"/"+name, func(t *testing.T) {
-				t.Parallel()
-				test(newSnippet(t, code))
-			})
-		}
-
-		t.Run(page+"/with wait", func(t *testing.T) {
+	for name, test := range map[string]func(snippet){
+		"second copy fails":                         snippet.refusesSecondCopy,
+		"fails without its store":                   snippet.failsWithoutStore,
+		"loss is a failure":                         snippet.failsAfterLoss,
+		"crash with release-on-exit frees the lock": snippet.freesLockWithContainer,
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			option := findAll(t, "README.md", "add `(.*)` to queue")[0][1]
-			newSnippet(t, strings.Replace(code, "-X POST", "-X POST "+option, 1)).keepsLockDuringLongWork()
+			test(newSnippet(t, code))
 		})
 	}
+
+	t.Run("with wait", func(t *testing.T) {
+		t.Parallel()
+		option := findAll(t, "README.md", "add `(.*)` to queue")[0][1]
+		newSnippet(t, strings.Replace(code, "-X POST", "-X POST "+option, 1)).keepsLockDuringLongWork()
+	})
 }
 
 func (s snippet) refusesSecondCopy() {

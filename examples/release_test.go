@@ -52,8 +52,8 @@ func stallAtRelease(t *testing.T, sidecar *sidecartest.Process, redis *redistest
 // lock of a second copy that has waited on the same sidecar.
 func TestWrappersOutlastAStallAtTheRelease(t *testing.T) {
 	for name, w := range allWrappers(t) {
-		if name == "http-clients.md/BusyBox wget" {
-			findAll(t, httpGuide, "does not repeat its DELETE")
+		if name == "curl.md/BusyBox wget" {
+			findAll(t, curlGuide, "does not repeat its DELETE")
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -82,7 +82,7 @@ func TestRepeatedReleaseStillReportsALoss(t *testing.T) {
 
 	const httpError = 22
 	flush := "redis-cli -u redis://" + redis.Addr() + " FLUSHALL"
-	manualWrappers(t)["http-clients.md/Process a message once"].start(t, proxy, []string{"sh"}, flush).WantExit(httpError, "410")
+	manualWrappers(t)["recipes.md/Run once with curl"].start(t, proxy, []string{"sh"}, flush).WantExit(httpError, "410")
 }
 
 func TestWorkersOutlastAStallAtTheRelease(t *testing.T) {
@@ -105,15 +105,11 @@ func TestWorkersOutlastAStallAtTheRelease(t *testing.T) {
 	})
 }
 
-// The guarantees state this exception, and the texts about a release link to it.
+// docs/guarantees.md states this exception.
 func TestLossBeforeAFailedReleaseIsNotReported(t *testing.T) {
 	t.Parallel()
-	findAll(t, "docs/guarantees.md", `A loss is reported.*fails the first release`)
-	findAll(t, "docs/api.md", `\| 204 \|.*guarantees.md#promises`)
-	findAll(t, httpGuide, `It fails if the command fails.*guarantees.md#promises`)
-
 	redis := redistest.Start(t)
 	proxy := stallAtRelease(t, startOnRedis(t, redis), redis, func(string) {})
 	flush := "redis-cli -u redis://" + redis.Addr() + " FLUSHALL"
-	manualWrappers(t)["http-clients.md/Use the HTTP API"].start(t, proxy, []string{"sh"}, flush).WantExit(0)
+	manualWrappers(t)["curl.md/Lock with curl"].start(t, proxy, []string{"sh"}, flush).WantExit(0)
 }

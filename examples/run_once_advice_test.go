@@ -19,17 +19,17 @@ func startOnRedis(t *testing.T, r *redistest.Server) *sidecartest.Process {
 	return sidecartest.Serve(t, sidecartest.Binary(t), "REDIS_ADDRS="+r.Addr())
 }
 
-// editedOnce returns the script once of the HTTP guide, with one replacement.
+// editedOnce returns the script once of the recipes, with one replacement.
 func editedOnce(t *testing.T, printed, edited string) wrapper {
 	t.Helper()
-	w := manualWrappers(t)["http-clients.md/Process a message once"]
+	w := manualWrappers(t)["recipes.md/Run once with curl"]
 	verify.Contains(t, "the script", w.files["once"], printed)
 	w.files["once"] = strings.Replace(w.files["once"], printed, edited, 1)
 	return w
 }
 
 func TestAdviceToRememberAMessageForLonger(t *testing.T) {
-	option := findAll(t, httpGuide, "remembered for 24 hours.*For a week, add `(.*?)` to the DELETE")[0][1]
+	option := findAll(t, recipesPage, "remembered for 24 hours.*For a week, add `(.*?)` to the DELETE")[0][1]
 
 	for added, want := range map[string]time.Duration{"": 24 * time.Hour, option: 7 * 24 * time.Hour} {
 		r := redistest.Start(t)
@@ -45,7 +45,7 @@ func TestAdviceToRememberAMessageForLonger(t *testing.T) {
 // The first job has succeeded. A second job then uses the same key, and later its own.
 func TestAdviceToGiveEachJobItsOwnKey(t *testing.T) {
 	for file, startJob := range map[string]func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process{
-		httpGuide: func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process {
+		recipesPage: func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process {
 			return editedOnce(t, "/locks/"+printedKey, "/locks/"+key).start(t, sidecar, []string{"sh"}, "echo runs")
 		},
 		cronJobScript: func(sidecar *sidecartest.Process, printedKey, key string) *sidecartest.Process {
@@ -87,7 +87,7 @@ func TestAdviceForALastSuccessWithoutExpiry(t *testing.T) {
 
 func TestAdviceToCheckAnIDFromJSON(t *testing.T) {
 	t.Parallel()
-	check := findAll(t, httpGuide, "as in `(id=.*?)`")[0][1]
+	check := findAll(t, recipesPage, "as in `(id=.*?)`")[0][1]
 	for message, want := range map[string]string{`{"id": "order-42"}`: "order-42\n", `{"id": 0}`: "0\n", `{}`: "", `{"id": null}`: ""} {
 		path := filepath.Join(t.TempDir(), "message.json")
 		verify.NoError(t, os.WriteFile(path, []byte(message), 0o600))
@@ -105,7 +105,7 @@ func TestExamplesOfCronFailInsteadOfSkippingInSilence(t *testing.T) {
 	daily := fmt.Sprintf("CRON_TZ=UTC %d %d * * *", tick.Minute(), tick.Hour())
 
 	examples := [][]string{manifestScripts(t)["kubernetes/cronjob.yaml"].wrapper}
-	for _, file := range []string{cronJobScript, "docs/commands.md", execPage, runningOncePage, jobsGuide} {
+	for _, file := range []string{cronJobScript, "docs/commands.md", rulesPage, recipesPage, jobsGuide} {
 		for _, match := range findAll(t, file, `(?s)locksidecar exec (?:--direct --env-file \S+ \\\s+|--direct )?(--cron '.*? --) `) {
 			command := "locksidecar exec " + strings.ReplaceAll(match[1], "\\\n", "")
 			examples = append(examples, []string{"sh", "-c", command + ` "$@"`, "job"})
@@ -127,11 +127,6 @@ func TestExamplesOfCronFailInsteadOfSkippingInSilence(t *testing.T) {
 func TestAdviceToTakeTheDateFromTheTick(t *testing.T) {
 	t.Parallel()
 	variable := findAll(t, "docs/expressions.md", "`(\\w+)` gives the tick in UTC")[0][1]
-	for _, page := range []string{"docs/expressions.md", "docs/guides/container.md"} {
-		for _, advice := range findAll(t, page, `check \[?the .*? in the job`) {
-			verify.Contains(t, "the advice in "+page, advice[0], "tick's")
-		}
-	}
 
 	tick := time.Now().UTC().Add(-20 * time.Hour).Truncate(time.Hour)
 	cron := fmt.Sprintf("CRON_TZ=Asia/Tokyo 0 %d * * *", tick.Add(9*time.Hour).Hour())
@@ -141,7 +136,7 @@ func TestAdviceToTakeTheDateFromTheTick(t *testing.T) {
 
 func TestSlidingWindowEndsAfterKeep(t *testing.T) {
 	t.Parallel()
-	line := findAll(t, "docs/running-once.md", `(?m)^locksidecar exec .*--keep 10m .*`)[0][0]
+	line := findAll(t, recipesPage, `(?m)^locksidecar exec .*--keep 10m .*`)[0][0]
 	term := newTerminal(t, sidecartest.Start(t))
 	works := func(line string) bool {
 		return strings.Contains(term.start(line).WantExit(0).Stdout.String(), "working")

@@ -60,7 +60,7 @@ kill -0 $ENTRYPOINT_PID && echo the report is complete, and the entrypoint is wa
 }
 
 func TestScheduledCommand(t *testing.T) {
-	code := strings.Replace(findBlock(t, "docs/guides/container.md", "./report.sh"), "./report.sh", `echo "working"`, 1)
+	code := strings.Replace(findBlock(t, "docs/guides/schedule.md", "./report.sh"), "./report.sh", `echo "working"`, 1)
 
 	t.Run("one of two copies does long work", func(t *testing.T) {
 		t.Parallel()

@@ -3,6 +3,7 @@ package examples
 import (
 	"fmt"
 	"net"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -13,7 +14,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// These applications precede the guide's code in wsgi.py. libpq finds the database in the environment.
+// Django's application precedes the example in wsgi.py, and Flask's are the module shop. libpq finds the database in the environment.
 const (
 	djangoApplication = `import os
 from django.conf import settings
@@ -30,7 +31,7 @@ def send_report(tick):
 `
 
 	flaskApplication = `import flask, flask_sqlalchemy
-application = app = flask.Flask(__name__)
+app = flask.Flask(__name__)
 app.config["SQLALCHEMY_DATABASE_URI"] = "postgresql://"
 %s
 db = flask_sqlalchemy.SQLAlchemy(app)
@@ -43,7 +44,7 @@ def send_report(tick):
 `
 
 	applicationWithoutDatabase = `import flask, urllib.request
-application = app = flask.Flask(__name__)
+app = flask.Flask(__name__)
 def send_report(tick):
     urllib.request.urlopen(%[1]q + tick.isoformat())
 @app.get("/")
@@ -53,18 +54,23 @@ def index():
 `
 )
 
-func scheduleInWSGI(t *testing.T, r *reader) {
-	django, flask, flaskSettings := r.next("python"), r.next("python"), r.next("python")
-	gunicorn := "PYTHONPATH=clients/python/src exec /usr/bin/python3 -m " + strings.TrimSpace(r.next("sh")) + " --bind 127.0.0.1:0"
-	uwsgi := "PYTHONPATH=clients/python/src PATH=/usr/bin exec uwsgi_python3 --http-socket 127.0.0.1:0 --ini " + writeScript(t, "uwsgi.ini", r.next("ini"))
+func TestScheduleInWSGI(t *testing.T) {
+	t.Parallel()
+	django := exampleWith(t, "servers/django_wsgi.py", "send_report(tick)")
+	flask := exampleWith(t, "servers/flask_wsgi.py", `__import__("shop").send_report(tick)`)
+	flaskSettings := findAll(t, "examples/servers/flask_wsgi.py", `app\.config.*`)[0][0]
 
-	for name, module := range map[string]string{
-		"Django": djangoApplication + django,
-		"Flask":  fmt.Sprintf(flaskApplication, flaskSettings) + flask,
+	settings := shellQuote(filepath.Join(sidecartest.Root, "examples/servers"))
+	gunicorn := "PYTHONPATH=clients/python/src exec /usr/bin/python3 -B -m gunicorn --bind 127.0.0.1:0 --config " + settings + "/gunicorn.conf.py"
+	uwsgi := "PYTHONPATH=clients/python/src PATH=/usr/bin exec uwsgi_python3 --http-socket 127.0.0.1:0 --ini " + settings + "/uwsgi.ini"
+
+	for name, module := range map[string]struct{ wsgi, shop string }{
+		"Django": {wsgi: djangoApplication + django},
+		"Flask":  {flask, fmt.Sprintf(flaskApplication, flaskSettings)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			scheduleWithDatabase(t, module, gunicorn+" --workers 1") // another worker would hide a broken connection
+			scheduleWithDatabase(t, module.wsgi, module.shop, gunicorn+" --workers 1") // another worker would hide a broken connection
 		})
 	}
 
@@ -87,12 +93,13 @@ func scheduleInWSGI(t *testing.T, r *reader) {
 
 func replaceWSGIServer(t *testing.T, reports *reports, job, command string) {
 	term := newTerminal(t, sidecartest.Start(t))
-	term.save("wsgi.py", fmt.Sprintf(applicationWithoutDatabase, reports.url)+everySecond(job))
+	term.save("shop.py", fmt.Sprintf(applicationWithoutDatabase, reports.url))
+	term.save("wsgi.py", everySecond(job))
 	reports.replaceDuringRun(t, term.sidecar, 0, func() *sidecartest.Process { return term.start(command) })
 }
 
 // scheduleWithDatabase restarts the job's database between two runs, and then crashes it.
-func scheduleWithDatabase(t *testing.T, module, command string) {
+func scheduleWithDatabase(t *testing.T, wsgi, shop, command string) {
 	term, db := newTerminal(t, sidecartest.Start(t)), postgrestest.Start(t)
 	db.Exec("SET ROLE " + postgrestest.Role + "; CREATE TABLE shop_report (id serial, tick timestamptz)")
 	host, port, err := net.SplitHostPort(db.Addr())
@@ -100,7 +107,8 @@ func scheduleWithDatabase(t *testing.T, module, command string) {
 	term.run(fmt.Sprintf("export PGHOST=%s PGPORT=%s PGDATABASE=%s PGUSER=%s PGPASSWORD=%s",
 		host, port, postgrestest.Database, postgrestest.Role, postgrestest.Password))
 
-	term.save("wsgi.py", everySecond(module))
+	term.save("shop.py", shop)
+	term.save("wsgi.py", everySecond(wsgi))
 	makeTickDue(t, term.sidecar)
 	server := term.start(command)
 	awaitReport := func(when string) {

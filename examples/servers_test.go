@@ -11,7 +11,8 @@ import (
 	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-func leadInFastAPI(t *testing.T, r *reader) {
+func TestLeaderInFastAPI(t *testing.T) {
+	t.Parallel()
 	// Debian's FastAPI is older than 0.93, which added the parameter lifespan.
 	const serve = `
 import uvicorn
@@ -19,26 +20,21 @@ app.router.lifespan_context = lifespan
 uvicorn.run(app, host="127.0.0.1", port=0)
 `
 	term := newTerminal(t, sidecartest.Start(t))
-	term.save("server.py", r.next("python")+serve)
+	term.save("server.py", readFile(t, "examples/servers/fastapi_leader.py")+serve)
 	handOver(t, term.sidecar, 0, func() *sidecartest.Process {
 		return term.start("PYTHONPATH=clients/python/src exec /usr/bin/python3 server.py")
 	})
 }
 
-func leadInSpring(t *testing.T, r *reader) {
-	const program = `import io.github.locksidecar.*;
-import java.util.concurrent.*;
-import org.springframework.context.SmartLifecycle;
-import org.springframework.context.annotation.AnnotationConfigApplicationContext;
-import org.springframework.stereotype.Component;
+func TestLeaderInSpring(t *testing.T) {
+	t.Parallel()
+	const program = `import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 public class Server {
 	public static void main(String[] args) { new AnnotationConfigApplicationContext(Leader.class).registerShutdownHook(); }
-}
-%s`
+}`
 
-	bean := addLifecycleDefaults(r.next("java"))
 	sidecar := sidecartest.Start(t)
-	command := springCommand(t, fmt.Sprintf(program, bean))
+	command := springCommand(t, program, addLifecycleDefaults(readFile(t, "examples/servers/Leader.java")))
 	handOver(t, sidecar, 128+int(syscall.SIGTERM), func() *sidecartest.Process { return start(t, sidecar, command...) })
 }
 
@@ -51,8 +47,9 @@ func addLifecycleDefaults(class string) string {
 	return strings.Replace(class, "{", defaults, 1)
 }
 
-// springCommand compiles the class Server with Spring and the Java client, and returns its command.
-func springCommand(t *testing.T, code string) []string {
+// springCommand compiles the class Server and its components with Spring and the Java client, and
+// returns its command.
+func springCommand(t *testing.T, code string, components ...string) []string {
 	t.Helper()
 	source := writeScript(t, "Server.java", code)
 	client, err := compileJava()
@@ -64,7 +61,11 @@ func springCommand(t *testing.T, code string) []string {
 		classPath += ":/usr/share/java/" + name + ".jar"
 	}
 
-	start(t, new(sidecartest.Process), "javac", "-cp", classPath, source).WantExit(0)
+	compile := []string{"javac", "-cp", classPath, "-d", filepath.Dir(source), source}
+	for _, component := range components {
+		compile = append(compile, writeScript(t, "Example.java", component))
+	}
+	start(t, new(sidecartest.Process), compile...).WantExit(0)
 	return []string{"java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "Server"}
 }
 

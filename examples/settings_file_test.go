@@ -71,9 +71,6 @@ func TestPastedBlocksKeepThePrefixOfAnExistingJob(t *testing.T) {
 
 func TestMonitorOfANewJobAndOfAFailedRerun(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{jobsGuide, "docs/guides/schedule.md"} {
-		findAll(t, page, `fails until a new job's first success`)
-	}
 	flag := findAll(t, jobsGuide, "passes after a failed rerun, unless `break` has `(.*?)`")[0][1]
 
 	h := newJobHosts(t, noPing)

@@ -132,7 +132,7 @@ func TestStoppedWrapperKeepsItsLockWhileTheWorkRuns(t *testing.T) {
 
 // Nothing may survive the script that would begin further steps, or renew the lock.
 func TestLockOfStoppedHeartbeatScriptExpires(t *testing.T) {
-	const name = "http-clients.md/Heartbeats"
+	const name = "curl.md/Heartbeats"
 	endless := manualWrappers(t)[name]
 	for file, code := range endless.files {
 		verify.Contains(t, "the script", code, "in 1 2 3")
@@ -156,7 +156,7 @@ func TestLockOfStoppedHeartbeatScriptExpires(t *testing.T) {
 
 // In zsh, the variable status is read-only, so eval would fail on an error response.
 func TestShellHandlesAnyMessageOnce(t *testing.T) {
-	once := manualWrappers(t)["http-clients.md/Process a message once"]
+	once := manualWrappers(t)["recipes.md/Run once with curl"]
 	for _, shell := range append([][]string{{"zsh"}}, shells...) {
 		t.Run(shell[0], func(t *testing.T) {
 			t.Parallel()

@@ -22,8 +22,9 @@ type wrapper struct {
 var workFile = regexp.MustCompile(`\./[\w-]+\.sh`)
 
 const (
-	httpGuide = "docs/guides/http-clients.md"
-	shebang   = "#!/bin/sh\n"
+	curlGuide   = "docs/guides/curl.md"
+	recipesPage = "docs/guides/recipes.md"
+	shebang     = "#!/bin/sh\n"
 )
 
 func isWrapper(code string) bool {
@@ -60,10 +61,10 @@ func manualWrappers(t *testing.T) map[string]wrapper {
 	}
 
 	// The advice for several workers adds an option to the first script.
-	first := wrappers["http-clients.md/Use the HTTP API"]
-	option := findAll(t, httpGuide, "add `(.*?)` to its POST")[0][1]
+	first := wrappers["curl.md/Lock with curl"]
+	option := findAll(t, curlGuide, "add `(.*?)` to its POST")[0][1]
 	edited := strings.Replace(first.files["with-lock"], "curl ", "curl "+option+" ", 1)
-	wrappers["http-clients.md/Several workers on one sidecar"] = wrapper{map[string]string{"with-lock": edited}, first.call}
+	wrappers["curl.md/Several workers on one sidecar"] = wrapper{map[string]string{"with-lock": edited}, first.call}
 
 	verify.AtLeast(t, "wrappers in the manual", len(wrappers), 6)
 	return wrappers

@@ -11,9 +11,9 @@ import (
 
 func TestCheckTag(t *testing.T) {
 	tag := "v" + declaredVersion(t)
-	checklist := regexp.MustCompile("`(git tag [^`]*)`").FindSubmatch(must(os.ReadFile("../docs/development.md")))
+	checklist := regexp.MustCompile("`(git tag [^`]*)`").FindSubmatch(must(os.ReadFile("../contributing/development.md")))
 	if checklist == nil {
-		t.Fatal("docs/development.md has no git tag command")
+		t.Fatal("contributing/development.md has no git tag command")
 	}
 
 	for name, tt := range map[string]struct{ mistake, wantError string }{

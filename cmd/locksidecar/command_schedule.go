@@ -13,35 +13,21 @@ import (
 )
 
 const scheduleHelp = `Run CMD once for each tick of a cron expression, however many replicas run this
-command. It replaces cron in a container. docs/guides/container.md is the guide.
-Give each job its own KEY, or a second job with the same tick is skipped.
+command. EXPRESSION has five fields, or is a name such as @daily or '@every 5m'.
+It is in UTC unless it starts with CRON_TZ=ZONE; see docs/expressions.md.
 
-EXPRESSION has five fields, or is a name such as @daily or '@every 5m'. It is in
-UTC unless it starts with CRON_TZ=ZONE, even if TZ is set. docs/expressions.md
-has the syntax. CMD runs as under exec --cron, and gets the tick in LOCK_RUN_ID.
-
-CMD runs without a shell. Put a pipe, a redirection, a second command or
-$(date) in a script, or in single quotes as shown here. Otherwise your shell
-handles it once, and not for each run. With pipefail and the temporary file, a
-failed dump fails the run and keeps the previous backup:
+CMD runs as under exec --cron, and gets the tick in LOCK_RUN_ID. It runs without
+a shell, so put a pipe, a redirection or $(date) in a script, or in single quotes:
 
     locksidecar schedule backup 'CRON_TZ=UTC 0 3 * * *' -- \
       bash -o pipefail -ec 'pg_dump shop | gzip >shop.tmp || exit; mv shop.tmp shop-$(date +%F).gz'
 
-If CMD fails or its replica dies, the tick starts again (see --attempts), so CMD
-must be idempotent.
-
-Each run holds the lock, and CMD is stopped if the lock is lost. Keep the program
-in the foreground: if CMD leaves a daemon and exits 0, the run has succeeded, and
-the daemon continues without the lock.
-
-After downtime or a slow run, only the latest tick runs. A job that has never
-succeeded waits for its next tick.
-
 Between runs, SIGTERM ends the schedule with exit code 0. During a run, SIGTERM,
 SIGINT, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded to CMD, and the
-schedule ends with CMD's exit code. After SIGTERM, SIGINT or SIGQUIT, the run has
-failed, and an exit code of 0 becomes 128 plus the signal's number.`
+schedule ends as exec would.
+
+docs/before-production.md has the rules for CMD, and docs/guides/schedule.md says
+when a tick runs or is retried.`
 
 func scheduleCommand() *cobra.Command {
 	cmd := &cobra.Command{

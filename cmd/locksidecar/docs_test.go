@@ -10,42 +10,33 @@ import (
 	"testing"
 
 	"github.com/locksidecar/locksidecar/internal/testutil/redistest"
+	"github.com/locksidecar/locksidecar/internal/testutil/verify"
 )
 
-// docs/log.md must list exactly the messages in the source. For a concatenated
-// message, it lists the constant prefix.
-func TestEveryLogLineIsExplained(t *testing.T) {
-	page, err := os.ReadFile("../../docs/log.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+// Users search the log for the messages that the manual lists. For a concatenated message, it lists
+// the constant prefix.
+func TestListedLogMessagesExist(t *testing.T) {
+	page, err := os.ReadFile("../../docs/operate/operations.md")
+	verify.NoError(t, err)
 
-	explained := make(map[string]bool) // true once found in the source
-	for _, row := range regexp.MustCompile("(?m)^\\| \\w+ \\| `([^`]+)` \\|").FindAllSubmatch(page, -1) {
-		explained[string(row[1])] = false
-	}
-
+	var logged []string
 	call := regexp.MustCompile(`\.(?:(?:Info|Warn|Error)\(|Log\([^"\n]*)"([^"]+)"`)
 	for _, pattern := range []string{"*.go", "../../internal/*/*.go", "../../internal/*/*/*.go"} {
 		sources, _ := filepath.Glob(pattern)
 		for _, path := range slices.DeleteFunc(sources, regexp.MustCompile(`test(/\w+)?\.go$`).MatchString) {
 			source, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, found := range call.FindAllSubmatch(source, -1) {
-				line := string(found[1])
-				if _, ok := explained[line]; !ok {
-					t.Errorf("docs/log.md does not explain %q (%s)", line, path)
-				}
-				explained[line] = true
+			verify.NoError(t, err)
+			for _, found := range call.FindAllStringSubmatch(string(source), -1) {
+				logged = append(logged, found[1])
 			}
 		}
 	}
 
-	for line, written := range explained {
-		if !written {
-			t.Errorf("docs/log.md explains %q, which is never logged", line)
+	rows := regexp.MustCompile("(?m)^\\| (?:info|warn|error) \\| `([^`]+)` \\|").FindAllStringSubmatch(string(page), -1)
+	verify.AtLeast(t, "listed messages", len(rows), 1)
+	for _, row := range rows {
+		if !slices.Contains(logged, row[1]) {
+			t.Errorf("the manual lists %q, which is never logged", row[1])
 		}
 	}
 }

@@ -264,7 +264,7 @@ func documentedLines(t *testing.T, heading string) (blocks []string) {
 	page, err := os.ReadFile("../../docs/deploy/release-on-exit.md")
 	verify.NoError(t, err)
 
-	_, section, _ := strings.Cut(string(page), "\n### "+heading+"\n")
+	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	for _, match := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, match[1])
@@ -293,6 +293,7 @@ func withLines[T any](t *testing.T, value T, lines string) (result T) {
 
 // The manual's lines for each method without the injector give the same result.
 func TestDocumentedLinesAddReleaseOnExit(t *testing.T) {
+	lines := documentedLines(t, "Without the injector")
 	c := installed(t, minimal())
 	check := func(t *testing.T, spec corev1.PodSpec) {
 		t.Helper()
@@ -310,26 +311,29 @@ func TestDocumentedLinesAddReleaseOnExit(t *testing.T) {
 		text, err := os.ReadFile("../../examples/kubernetes/without-chart.yaml")
 		verify.NoError(t, err)
 		spec := ofType[*appsv1.Deployment](decode(t, string(text)))[0].Spec.Template.Spec
-		check(t, withLines(t, spec, documentedLines(t, "Plain manifest")[0]))
+		check(t, withLines(t, spec, lines[0]))
 	})
 
 	t.Run("Kustomize", func(t *testing.T) {
 		deployment := workloads(pod(t, ""))[0].(*appsv1.Deployment)
 		deployment.Name = "shop"
 		deployment.Namespace = ""
+		spec, err := yaml.YAMLToJSON([]byte(lines[0]))
+		verify.NoError(t, err)
+		patch := "{apiVersion: apps/v1, kind: Deployment, metadata: {name: shop}, spec: {template: {spec: " + string(spec) + "}}}"
 		built := kustomize(t, map[string]string{
-			"kustomization.yaml": "resources: [app.yaml]\ncomponents: [locksidecar]\n" + documentedLines(t, "Kustomize")[0],
+			"kustomization.yaml": "resources: [app.yaml]\ncomponents: [locksidecar]\npatches: [{path: patch.yaml}]",
+			"patch.yaml":         "---\n" + patch,
 			"app.yaml":           manifest(t, deployment, true, true),
 		})
 		check(t, templateOf(built[0]).Spec)
 	})
 
 	t.Run("library chart", func(t *testing.T) {
-		lines := documentedLines(t, "Library chart")
 		var v values
-		verify.NoError(t, yaml.Unmarshal([]byte(lines[0]), &v))
+		verify.NoError(t, yaml.Unmarshal([]byte(lines[1]), &v))
 		spec := install(t, "testdata/app", v)[0].(*corev1.Pod).Spec
-		spec.Containers[0] = withLines(t, spec.Containers[0], lines[1])
+		spec.Containers[0].Lifecycle = withLines(t, corev1.PodSpec{}, lines[0]).Containers[0].Lifecycle
 		check(t, spec)
 	})
 }

@@ -71,7 +71,7 @@ spec:
                 sleep 5
               done &
 
-              # Replace sleep with your server on port 8080; see docs/exec.md#your-own-command.
+              # Replace sleep with your server on port 8080; see docs/before-production.md.
               echo "leading with fencing token $LOCK_FENCING_TOKEN"
               exec sleep infinity # your program replaces the shell, so that it receives SIGTERM
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

@@ -31,7 +31,7 @@ func ReadEnvFile(path string) error {
 	for i, line := range strings.Split(lineEnds.Replace(text), "\n") {
 		name, value, err := parseLine(strings.TrimPrefix(line, byteOrderMark)) // files can be concatenated
 		if err != nil && strings.Contains(strings.ToUpper(line), Prefix+"KEY_PREFIX") {
-			err = fmt.Errorf("%w. That can change the key prefix: if it is in use, first read docs/operate/upgrading.md#the-settings-file", err)
+			err = fmt.Errorf("%w. That can change the key prefix: if it is in use, first read CHANGELOG.md#the-settings-file", err)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: line %d is invalid: %w", path, i+1, err)

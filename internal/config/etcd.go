@@ -55,7 +55,6 @@ func (etcdStore) rules(l *loader) []rule {
 		variables: []*variable{&env.EtcdAddrs},
 		violated:  l.StoreKind == KindEtcd && len(l.EtcdAddrs) == 0,
 		message:   "is required with LOCKSIDECAR_STORE=etcd, for example etcd:2379",
-		implied:   true,
 	}, {
 		variables: []*variable{&env.EtcdTLS},
 		violated:  !l.EtcdTLS && etcdTLSOptions,

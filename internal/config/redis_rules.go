@@ -20,7 +20,6 @@ func (l *loader) redisAddressRules() []rule {
 		violated:  servers == 0 && l.usesRedis(),
 		message: "is required, for example redis:6379. To use another store, set " + selectionChoices(redisStore{}) +
 			" instead. To run without a store, use `locksidecar dev`",
-		implied: true,
 	}, {
 		variables: addrs,
 		violated:  l.StoreKind == KindSingle && servers > 1,
@@ -81,7 +80,6 @@ func (l *loader) redisModeRules() []rule {
 		variables: []*variable{&env.SentinelMaster},
 		violated:  l.StoreKind == KindSentinel && l.SentinelMaster == "",
 		message:   "is required in sentinel mode, for example mymaster",
-		implied:   true,
 	}, {
 		variables: []*variable{&env.RedisDB},
 		violated:  l.StoreKind == KindCluster && l.RedisDB != 0,

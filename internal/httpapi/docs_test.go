@@ -127,14 +127,14 @@ func documentedPath(pattern string) string {
 	return strings.Replace(pattern, "*", "{key}", 1)
 }
 
-// referenceSection returns the text of docs/api.md or docs/client-api.md from the given line to
+// referenceSection returns the text of docs/api.md or contributing/client-api.md from the given line to
 // the next heading.
 func referenceSection(t *testing.T, line string) string {
 	t.Helper()
-	pages := readFile(t, docsDir+"api.md") + readFile(t, docsDir+"client-api.md")
+	pages := readFile(t, docsDir+"api.md") + readFile(t, "../../contributing/client-api.md")
 	_, rest, found := strings.Cut(pages, "\n"+line+"\n")
 	if !found {
-		t.Fatalf("neither docs/api.md nor docs/client-api.md has the line %q", line)
+		t.Fatalf("neither docs/api.md nor contributing/client-api.md has the line %q", line)
 	}
 
 	section, _, _ := strings.Cut(rest, "\n#")
@@ -174,12 +174,12 @@ func TestReferenceListsAllCauses(t *testing.T) {
 	wantTableRows(t, "## Lost locks", locker.Causes)
 }
 
-func TestReferenceListsAllGrantFields(t *testing.T) {
-	section := referenceSection(t, "### Fields of a grant")
+func TestOpenAPIListsAllGrantFields(t *testing.T) {
+	schemas := strings.Join(openAPIBlock(t, "  schemas:"), "\n")
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[api.Grant]()) {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		if !field.Anonymous && !strings.Contains(section, "`"+name+"`") {
-			t.Errorf("docs/api.md does not describe the field %s", name)
+		if !field.Anonymous && !strings.Contains(schemas, " "+name+":") {
+			t.Errorf("docs/openapi.yaml does not describe the field %s", name)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // This file, run_note.go and success.go encode the records of jobs. Each record is a minimum hold
-// with a certain key and note, so a store needs no further operation. docs/design.md lists them.
+// with a certain key and note, so a store needs no further operation. contributing/design.md lists them.
 
 // runSeparator joins a key and an ID. An ID never contains it after idEscaper, so different
 // pairs have different keys.

@@ -7,7 +7,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
-// These strings are in users' stores, and in the table of docs/design.md.
+// These strings are in users' stores, and in the table of contributing/design.md.
 func TestRecordsOfJobsKeepTheirFormat(t *testing.T) {
 	tick := time.Date(2027, 1, 8, 10, 0, 0, 0, time.FixedZone("CET", 3600))
 	attempt, err := store.AttemptKey("report", tick, 2)

@@ -136,14 +136,14 @@ func TestNodeReadmeWaitsForEveryStep(t *testing.T) {
 		wantOneSuccess(t, s, []string{"node", programs[2]})
 	})
 
-	t.Run("leader_guide", func(t *testing.T) {
-		guide, err := os.ReadFile(filepath.Join(sidecartest.Root, "docs/guides/leader.md"))
+	t.Run("leader_example", func(t *testing.T) {
+		example, err := os.ReadFile(filepath.Join(sidecartest.Root, "examples/node/leader.mjs"))
 		verify.NoError(t, err)
-		program := strings.NewReplacer("'locksidecar'", fmt.Sprintf("%q", module), "sleep(100)", "sleep(60000, null, { signal })").
-			Replace(codeBlock.FindStringSubmatch(string(guide))[1])
+		program := strings.NewReplacer("'locksidecar'", fmt.Sprintf("%q", module), "sleep(50)", "sleep(60000, null, { signal })").
+			Replace(string(example))
 		verify.Contains(t, "the program", program, "sleep(60000")
 
-		leader := sidecartest.Launch(t, sidecartest.Command(t, "node", []string{"URL=" + startSidecar(t).URL}, writeFile(t, "leader.mjs", program)))
+		leader := sidecartest.Launch(t, sidecartest.Command(t, "node", []string{"URL=" + startSidecar(t).URL}, writeFile(t, "leader.mjs", program), "leader"))
 		leader.Await("leading")
 		leader.Signal(syscall.SIGTERM)
 		verify.Equal(t, "stderr", leader.WantExit(0).Stderr.String(), "")

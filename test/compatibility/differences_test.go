@@ -18,7 +18,7 @@ var differences = []difference{
 }
 
 type difference struct {
-	step string // a heading under "Steps from VERSION" in docs/operate/upgrading.md
+	step string // a heading under "Steps from VERSION" in CHANGELOG.md
 	test string // such as TestMetrics, or TestMetrics/etcd for one store
 	fact string // a regular expression for the whole of each lost fact
 }
@@ -26,11 +26,11 @@ type difference struct {
 func (d difference) appliesTo(t *testing.T) bool { return strings.HasPrefix(t.Name()+"/", d.test+"/") }
 
 func TestEachDifferenceHasAnUpgradeStep(t *testing.T) {
-	const page = "docs/operate/upgrading.md"
-	heading := "## Steps from " + latest.name
+	const page = "CHANGELOG.md"
+	heading := "### Steps from " + latest.name
 	_, section, _ := strings.Cut(current.readFile(t, page), "\n"+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	steps := findAll(section, `^### (.*)$`)
+	steps := findAll(section, `^#### (.*)$`)
 
 	for _, d := range differences {
 		if !slices.Contains(steps, d.step) {

@@ -1,4 +1,4 @@
-// Package compatibility tests the working tree against the promises of docs/compatibility.md.
+// Package compatibility tests the working tree against the promises of docs/operate/upgrading.md#compatibility.
 //
 //   - The latest release runs beside the working tree, and both must share locks, queues and done
 //     records. The interfaces that programs use must not change, except for the [differences].

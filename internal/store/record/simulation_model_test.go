@@ -11,7 +11,7 @@ import (
 	"github.com/locksidecar/locksidecar/internal/store"
 )
 
-// The bounds that docs/failures.md states.
+// The bounds that docs/guarantees.md states.
 const (
 	atOnce       = 250 * time.Millisecond
 	afterAKill   = 8 * time.Second

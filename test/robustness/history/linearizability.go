@@ -155,7 +155,7 @@ func (h History) mayMeetDelayedAttempt(refusal Claim, claims []Claim) bool {
 }
 
 // mayBeWithheld reports whether a sidecar that has seen a slow store may have taken a holder's
-// renewal for late. It then grants no other permit; see "Slow servers" in docs/limits.md.
+// renewal for late. It then grants no other permit; see docs/operate/operations.md#a-distant-or-slow-store.
 func (h History) mayBeWithheld(refusal Claim, claims []Claim) bool {
 	// A slow read counts for 5 s, and one that a fault has delayed can end as long after the fault.
 	const afterFault = 10 * time.Second
