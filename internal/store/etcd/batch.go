@@ -11,7 +11,10 @@ import (
 )
 
 const (
-	maxBatchSize  = 32 // well below the default of etcd's --max-txn-ops, 128
+	// maxBatchSize is well below the default of etcd's --max-txn-ops, 128. etcd adds the size of a
+	// nested transaction to that of the batch, so that flag must be at least 33.
+	maxBatchSize = 32
+
 	maxBatchDelay = 2 * time.Millisecond
 )
 

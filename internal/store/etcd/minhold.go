@@ -16,6 +16,8 @@ import (
 const (
 	// minHoldIntervals is the least number of intervals in a long minimum hold. Its tombstone
 	// stays for up to two intervals after the hold has ended.
+	// An election restarts its lease, which can add the length of the hold. Sidecars go by
+	// value.Until, but `etcdctl lock` waits until the tombstone is gone.
 	minHoldIntervals = 64
 
 	// revisionsPerLease limits the tombstones of one lease, because etcd deletes them in one

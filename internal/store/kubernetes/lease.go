@@ -16,7 +16,9 @@ const (
 	microTime = "2006-01-02T15:04:05.000000Z07:00"
 )
 
-// The stored format. The record carries its version.
+// The stored format. A key has one Lease, named by [namePrefix.leaseName]. recordAnnotation has the
+// JSON of [record.Encode], which carries the version, and each joinAnnotation has that of a
+// [record.Arrival]. The spec repeats the holders for other programs: see [identityOf].
 const (
 	recordAnnotation = "locksidecar.io/record"
 	joinAnnotation   = "join.locksidecar.io/" // and a digest of the waiter's token
@@ -72,6 +74,11 @@ type spec struct {
 
 // identityOf returns the holderIdentity that stands for a record's holders. It is part of the
 // stored format: a Lease with any other identity is held by another program.
+//
+//	locksidecar/POD             one holder
+//	locksidecar/POD +N          N further holders
+//	locksidecar/POD (min_hold)  a minimum hold
+//	locksidecar/POD (broken)    a revoked lock
 func identityOf(holders []record.Holder) string {
 	if len(holders) == 0 {
 		return ""

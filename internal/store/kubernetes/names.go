@@ -39,6 +39,9 @@ func parsePrefix(keyPrefix string) (namePrefix, error) {
 // leaseName returns the name of a key's Lease. A key that makes a valid name keeps it, so that
 // other programs can share the Lease. Any other key becomes SLUG--DIGEST. The two forms cannot
 // collide, because a plain name has no "--".
+//
+// Two prefixes can: "lock:" with the key "a-b" has the name of "lock:a:" with the key "b". The
+// record names its key, so whichever comes second gets store.ErrKeyConflict.
 func (p namePrefix) leaseName(key store.Key) string {
 	name := string(p) + string(key)
 	if key != "" && len(name) <= maxNameLength && plainName.MatchString(name) {

@@ -91,6 +91,7 @@ func (b *backend) missingVerbs(ctx context.Context) ([]string, error) {
 
 // allowByName accepts the missing verbs that are among the given ones. RBAC cannot restrict
 // create by name.
+// A key whose Lease the Role does not name can thus be acquired once, but not renewed or released.
 func (r *review) allowByName(verbs []string) {
 	for _, verb := range r.missing {
 		if verb != "create" && (slices.Contains(verbs, verb) || slices.Contains(verbs, "*")) {

@@ -31,6 +31,7 @@ const Margin = 5 * time.Second
 const pingInterval = time.Minute
 
 // limits protect the control plane. docs/deploy/stores/leases.md states them.
+// 100,000 done records would take about 200 MB in etcd, and 360 MiB in each API server.
 //
 // Rate and Burst limit acquisitions. They suffice for a pod with four workers and 20 scheduled
 // jobs that are due in the same minute. A job with attempts needs two acquisitions for each

@@ -11,6 +11,7 @@ const standbyMemory = 24 * time.Hour
 
 // marker is what the sidecars of one key prefix have last seen of the primary. It is replicated
 // with the locks, so a promoted standby has the marker of the old primary.
+// It is stored as JSON in a row of lock_records: see markerSQL.
 type marker struct {
 	Timeline    int64        `json:"timeline"`
 	Synchronous bool         `json:"synchronous,omitempty"`
@@ -57,6 +58,11 @@ func (m marker) encode() string {
 //
 // The promoted server's own synchronous_standby_names says nothing about the old primary, so only
 // the marker can prove that replication was synchronous. It does not cover a skipped timeline.
+//
+// A loss goes unnoticed without a new timeline, as when standby.signal is deleted or a logical
+// subscriber takes over. It also does if the promoted standby was not the synchronous one, or has
+// not received the end of synchronous replication. Conversely, without a marker any timeline but
+// the first counts as a loss, so the first use of a key prefix can pause.
 func (m marker) mayHaveLostLocks(timeline int64) bool {
 	wasSynchronous := m.Synchronous && timeline == m.Timeline+1
 	return timeline != m.Timeline && timeline > 1 && !wasSynchronous
@@ -87,11 +93,14 @@ func (m marker) updated(r replication, period microseconds) marker {
 
 // pauseLeft returns how much longer a sidecar with the given period must grant no lock. Its own
 // period counts too, because the failover may have lost the marker that had it.
+// A longer period of the holder is unknown if the standby has received none of its writes.
 func (m marker) pauseLeft(now, period microseconds) time.Duration {
 	return max(0, m.PauseStart+max(m.PauseLength, period)-now).duration()
 }
 
 // mayLoseLocks reports whether the primary has an asynchronous standby, or recently had one.
+// Only then is a validity capped. A longer lock can therefore outlast the pause if the primary
+// shows no trace of the standby, as with log shipping.
 func (m marker) mayLoseLocks(now microseconds) bool {
 	return !m.Synchronous && (m.HasStandby || now < m.StandbyLeft+inMicroseconds(standbyMemory))
 }

@@ -33,6 +33,8 @@ func readACL(z *zk.Conn, root string) (*rootACL, error) {
 }
 
 // createRoot restricts the root to this session's identities, if it has a password.
+// Those include the subject of a client certificate, so a client with that subject needs no
+// password. Without a password, any client may change the znodes.
 func createRoot(z *zk.Conn, root string, hasPassword bool) (*rootACL, error) {
 	acl := zk.WorldACL(zk.PermAll)
 	if hasPassword {
