@@ -110,6 +110,7 @@ func (t tally) supersedes(current tally, masterUnreachable bool) bool {
 		return t.majority || t.count > current.count
 	case t.addr == current.addr && t.unanimous:
 		// All Sentinels were recreated. Their next failover counts from the lower epoch.
+		// Until each of them has responded once, the store can miss that failover.
 		return true
 	default:
 		// Epochs restart from 0 when the whole deployment is recreated.

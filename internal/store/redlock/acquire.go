@@ -142,6 +142,9 @@ func (c *claim) compete(ctx context.Context, minFence store.Fence) (outcome, *po
 // verifyMinHold turns a refusal for a minimum hold into an ordinary one, unless a majority
 // stores the hold. Callers take it for the record of a run, but one node may have missed
 // the removal of that record.
+//
+// A record on two of three nodes is not copied to the third. While one of the two is down, the
+// run is therefore neither skipped nor granted.
 func (c *claim) verifyMinHold(ctx context.Context, p *poll, refusal store.AcquireResult) store.AcquireResult {
 	stores := func(r response) bool { return r.refused() && r.State == store.LockMinHold }
 	known := func() bool {

@@ -61,6 +61,9 @@ func (p *poll) grantedFences() []store.Fence {
 // agreedFence returns the fencing token for the sorted fences of at least a majority, or 0
 // if they differ too much. The token is the highest of one majority, so it exceeds all
 // earlier tokens. A majority has recorded at least that value, so all later tokens exceed it.
+//
+// A Redis node keeps that record for five minutes after the lock's TTL, and then relies on its
+// clock. Tokens can therefore fall if the nodes' clocks differ by more than five minutes.
 func agreedFence(fences []store.Fence, majority int) store.Fence {
 	fence := fences[majority-1]
 	if recorded := fences[len(fences)-majority]; recorded < fence {

@@ -12,6 +12,8 @@ import (
 var _ diagnosis.Quorum = (*Store)(nil)
 
 // Ping implements [store.Store]. It succeeds if a majority can grant locks.
+// That does not show that each node has the held locks: one that has just returned gets its copies
+// later (see restoreMissing), and until then the failure of another node can end a lock.
 func (s *Store) Ping(ctx context.Context) error {
 	p := s.newPoll(ctx)
 	p.sendAll(func(ctx context.Context, i int) response {

@@ -13,6 +13,9 @@ end
 -- is_outdated reports whether the server may have lost data since the marker was written. A flush
 -- removes the marker, and a restart or failover changes the run ID. A master that was demoted and
 -- promoted again keeps its run ID, but not its replication ID.
+--
+-- A loss that leaves a valid marker goes unnoticed: DEBUG RELOAD NOSAVE, or a SWAPDB with a
+-- database that has the same key prefix.
 local function is_outdated(caller, marker, state, server)
   return marker.run_id ~= server.run_id
     or has_lost_index(caller, state, server)
@@ -23,6 +26,10 @@ end
 -- latest_loss returns the time and the cause of the loss. That is the server's start if the server
 -- proves that it has lost nothing since. Otherwise it is now, because INFO has no time for a flush
 -- or a promotion.
+--
+-- To a caller that has seen no marker, two losses look like the first use of an old server: the
+-- address has moved here, or all keys were deleted one by one. If that caller arrives first, the
+-- default guard does not pause. A chosen period does; see pause_start.
 local function latest_loss(caller, marker, state, server)
   local history = read_history()
   local had_marker = state.run_id == server.run_id or caller.seen_run_id == server.run_id

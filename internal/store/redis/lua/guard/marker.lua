@@ -12,6 +12,9 @@ end
 -- new marker. On a server process that the caller has already seen, a shorter marker stays: only
 -- the first caller finds an operator's 'off', and the others must not undo its effect. On any
 -- other process, 'off' can come from a snapshot, and shortens nothing.
+--
+-- If the server has lost the marker, only the callers remember the period. A shorter one therefore
+-- applies until a caller that knows the longer one arrives, although longer validities may remain.
 local function longest_period(caller, marker, server, outdated)
   if caller.reader then
     return marker.period

@@ -18,6 +18,7 @@
 --
 -- In a cluster, each master has its own keys, named P#guard:{N} and so on, and no index. Those are
 -- in another slot than the lock, so none can be declared.
+-- A pause thus stays with its master, and does not cover a slot that moves away during it.
 --
 -- A refusal is one of these replies:
 --

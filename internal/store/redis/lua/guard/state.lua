@@ -43,6 +43,9 @@ end
 
 -- update_state records the server's IDs and evictions. An eviction stays out of the marker, so that
 -- it does not pause the callers that accept it.
+--
+-- Only a changed count shows an eviction. CONFIG RESETSTAT can restore the count of 0 before a
+-- script has seen it change, and on a cluster no index reveals the evicted lock.
 local function update_state(state, marker, server)
   if state.replid ~= server.replid then
     state.changed = true

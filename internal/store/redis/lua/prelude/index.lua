@@ -6,6 +6,7 @@
 -- less. Only check_guard creates it, because a new index lacks the locks that are held already.
 --
 -- A cluster has no index, because a migrated lock would leave its entry on the old master.
+-- A deleted lock therefore goes unnoticed there.
 
 -- Each ping trims the index, and so do some additions. A prime suits a clock with coarse steps.
 local TRIM_ONE_IN = 31
