@@ -98,6 +98,7 @@ func parseName(fields []string) (robfig.Schedule, error) {
 }
 
 // cutZone returns the time zone of an expression, and its remaining fields.
+// Go prefers the host's time zone database to the embedded one, even if it is out of date.
 func cutZone(fields []string) (*time.Location, []string, error) {
 	if len(fields) == 0 {
 		return time.UTC, nil, nil

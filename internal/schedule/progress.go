@@ -78,6 +78,9 @@ func (t *Tracker) readProgress(ctx context.Context, r request, remembered time.T
 // pendingTick returns the first tick that has not succeeded. Until a job has succeeded with this
 // expression, nothing says since when it has had it, so only the ticks that a client has seen count.
 // hasBegun means that a client has taken up the latest tick.
+//
+// A new expression that includes the last successful tick looks unchanged. If a job moves at noon
+// from daily at 03:00 to hourly, its ticks since 04:00 therefore count as missed.
 func (r request) pendingTick(succeeded, remembered time.Time, hasBegun bool) time.Time {
 	switch {
 	case succeeded.IsZero(): // a new job waits for its next tick
@@ -106,6 +109,9 @@ func (r request) firstSeenTick(remembered time.Time, includesLatest bool) time.T
 }
 
 // readSuccess returns the time up to which the job has succeeded, or zero.
+//
+// If the clocks of both the host and the store were ahead, the last success lies in the future,
+// and the job waits for the tick after it. The monitor of status --cron reports that.
 func (t *Tracker) readSuccess(ctx context.Context, job store.Key, latest time.Time) (succeeded time.Time, running bool, err error) {
 	run, err := store.RunKey(job, store.TickID(latest))
 	if err != nil {

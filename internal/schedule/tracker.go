@@ -97,6 +97,7 @@ func (t *Tracker) Pending() map[store.Key]time.Time {
 // NoteLoss notes that a connected client has lost a lock. If it is the lock of a tick and the work
 // hangs, that client has no lock and sends no request, like one that has stopped. The alert must
 // see its job, so the job stays tracked until a client asks again.
+// A sidecar that restarts forgets such a job, because the store has no record of the loss.
 func (t *Tracker) NoteLoss(lock store.Key) {
 	job, run, _ := lock.SplitRun()
 

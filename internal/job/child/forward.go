@@ -8,6 +8,9 @@ import (
 )
 
 // forward passes a signal on to the command, or to its process group as a terminal does.
+//
+// The command has its own group. With SignalCommandOnly, even a signal to the holder's whole
+// group, as from "timeout 1h locksidecar exec", therefore misses a script's current step.
 func (s *supervisor) forward(sig syscall.Signal) {
 	s.noteSignal(sig)
 	if s.exited {

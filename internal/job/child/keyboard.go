@@ -12,6 +12,9 @@ import (
 // A terminal sends the signals for Ctrl-C and Ctrl-\ only to its foreground process group. While
 // that is the command's, neither the holder nor the supervisor receives them, and the command may
 // handle one and exit 0. This process joins that group, and dies of those signals.
+//
+// It misses a key if another group has taken over the terminal, as the command of a nested exec
+// does, or if the command reads the key itself in raw mode.
 const keyboardName = "locksidecar-keyboard"
 
 // exitAfterSIGQUIT is the code with which Go's runtime exits after that signal.

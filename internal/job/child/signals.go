@@ -23,6 +23,7 @@ func CatchSignals() chan os.Signal {
 }
 
 // catchTerminalSignals adds the signals that are caught only while a command runs.
+// SIGWINCH therefore does not end a wait, although it is the stop signal of the httpd image.
 func catchTerminalSignals(signals chan os.Signal) {
 	signal.Notify(signals, syscall.SIGWINCH, syscall.SIGTSTP, syscall.SIGCONT)
 }
