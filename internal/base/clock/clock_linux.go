@@ -36,7 +36,8 @@ func init() { cached.Store(new(offsets)) }
 //
 // Reading CLOCK_BOOTTIME needs a system call, so BootTime caches its offset from the
 // monotonic clock. Only a suspension changes that offset. A suspension also changes
-// the wall clock's offset, which can be checked without a system call.
+// the wall clock's offset, which can be checked without a system call. That check misses a
+// suspension only if the wall clock is set back by the same time before the next reading.
 //
 // A system call for every reading lowered the rate of acquisitions and releases over HTTP by 6
 // to 12 %.
