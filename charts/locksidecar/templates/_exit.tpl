@@ -23,6 +23,7 @@ Their containers, such as a service mesh's, get no hook, because policies run be
 {{- define "locksidecar.exitVariables" -}}
 {{- $setting := dig "LOCKSIDECAR_RELEASE_ON_EXIT" "" .extraEnv -}}
 {{- /* The sidecar refuses the setting with an address other than loopback, and a hook without its token. */ -}}
+{{- /* A named container still gets the hook, and must know the address and token. */ -}}
 {{- $allowed := and (or (not (hasKey .extraEnv "LOCKSIDECAR_RELEASE_ON_EXIT")) (eq $setting "true")) (not .extraEnv.LOCKSIDECAR_LISTEN) (not .extraEnv.LOCKSIDECAR_API_TOKEN_FILE) -}}
 - name: only_container
   expression: object.spec.containers.size() == 1 && object.spec.?initContainers.orValue([]).size() == 0

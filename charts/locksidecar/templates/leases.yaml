@@ -12,6 +12,7 @@ metadata: {name: {{ $account }}, namespace: {{ $.Release.Namespace | quote }}, l
 automountServiceAccountToken: false
 {{- end }}
 {{- $arguments := dict "settings" $s "name" (print $s.policy "-leases") "labels" $labels }}
+{{- /* Each Role must stay in its Leases' namespace. Kustomize's namespace would move it. */}}
 {{- include "locksidecar._rbac" $arguments }}
 {{- if $.Values.guard.enabled }}
 {{- include "locksidecar._leasePolicies" $arguments }}

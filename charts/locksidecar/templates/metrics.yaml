@@ -9,6 +9,7 @@ metadata:
   labels: {{ merge dict .labels $labels | toJson }}
 spec:
   namespaceSelector: {any: true}
+  {{- /* A pod with its own sidecar needs this label too. The injector skips that pod. */}}
   selector: {matchLabels: {locksidecar.io/inject: "true"}}
   podTargetLabels: [locksidecar.io/store]
   podMetricsEndpoints:
