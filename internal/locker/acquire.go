@@ -161,7 +161,8 @@ func (t *table) abortAcquire(c *claim, cause error) {
 	switch {
 	case errors.Is(cause, store.ErrKeyConflict):
 		t.cfg.Observer.Orphan()
-		t.cfg.Log.Warn("the key holds a value that is not a lock", "key", c.Key, "err", cause)
+		t.cfg.Log.Warn("the key holds a value that is not a lock", "key", c.Key, "err", cause,
+			"advice", "find the program that wrote the value, then delete the value or use another key")
 	case errors.Is(cause, ErrAcquireUnresolved):
 		t.cfg.Log.Warn("acquire outcome unknown; releasing the claim", "key", c.Key, "err", cause)
 	}

@@ -122,7 +122,8 @@ func (t *Tracker) recall(q Query) time.Time {
 	pending, hasRoom = t.touch(q)
 	if !hasRoom {
 		t.fullWarning.Do(func() {
-			t.cfg.Log.Warn("too many schedules: further ones run, but have no metric and raise no alert", "limit", maxTracked, "key", q.Key)
+			t.cfg.Log.Warn("too many schedules: further ones run, but have no metric and raise no alert", "limit", maxTracked, "key", q.Key,
+				"advice", "watch them with locksidecar status --cron")
 		})
 	}
 	return pending

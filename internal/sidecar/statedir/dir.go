@@ -115,7 +115,8 @@ func (d *Dir) open() (saved locker.Saved, err error) {
 	d.lock = lock
 
 	if !inMemory(lock) {
-		d.cfg.Log.Warn("the state directory is not in memory: secret lock tokens may be written to disk", "dir", d.cfg.Dir)
+		d.cfg.Log.Warn("the state directory is not in memory: secret lock tokens may be written to disk", "dir", d.cfg.Dir,
+			"advice", "use a volume in memory, such as an emptyDir with medium: Memory")
 	}
 
 	if err := d.reserve(); err != nil && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
@@ -186,7 +187,8 @@ func (d *Dir) Close() {
 
 	if d.file != nil || d.failure != nil { // there was a Write
 		if err := d.compact(); err != nil {
-			d.log.Warn("cannot compact the state file: it still contains released locks", "err", err)
+			d.log.Warn("cannot compact the state file: it still contains released locks", "err", err,
+				"advice", "enlarge or replace the volume")
 		}
 	}
 	if d.file != nil {
