@@ -14,6 +14,8 @@ kind: ServiceAccount
 metadata:
   name: primary
 ---
+# This role can patch every pod in its namespace. With a StatefulSet, select the label
+# statefulset.kubernetes.io/pod-name instead, and remove the rule for pods.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

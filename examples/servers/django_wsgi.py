@@ -1,6 +1,7 @@
 """A scheduled task beside Django. Add this at the end of wsgi.py, after the application has been created.
 
 An exiting worker waits for its run, and serves no requests meanwhile, so a reload can stall the site.
+During that wait, concurrent.futures accepts no new work.
 If a run takes more than a few seconds, make it a management command for locksidecar schedule.
 """
 

@@ -1,6 +1,7 @@
 """A scheduled task beside Flask. This is wsgi.py.
 
 An exiting worker waits for its run, and serves no requests meanwhile, so a reload can stall the site.
+During that wait, concurrent.futures accepts no new work.
 If a run takes more than a few seconds, make it a command for locksidecar schedule.
 
 Set this before you initialize Flask-SQLAlchemy, or a restart of the database wastes an attempt in each worker:

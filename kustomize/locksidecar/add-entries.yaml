@@ -4,6 +4,11 @@
 #
 # [name=…] is a regular expression. If no entry matches, Kustomize adds one with
 # the expression as its name and searches again. "new-entry" matches that one.
+# An entry that matches is replaced, so a container's own LOCKSIDECAR_URL has no effect.
+#
+# Kustomize cannot add to a list that is null, so remove such a field from the workload. With
+# "env: null", the build fails in prepend-url.yaml. With "volumeMounts: null", it succeeds, but
+# the container does not get the binary.
 apiVersion: builtin
 kind: ReplacementTransformer
 metadata: {name: add-entries}

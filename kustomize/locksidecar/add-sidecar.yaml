@@ -1,4 +1,6 @@
 # Generated from kustomize/generator by make generate. Do not edit.
+# The sidecar's requests are below its limits, so a Guaranteed pod becomes Burstable.
+# To keep that QoS class, patch the sidecar and any locksidecar-bin with equal requests and limits.
 apiVersion: builtin
 kind: PatchTransformer
 metadata: {name: add-sidecar-cronjob}

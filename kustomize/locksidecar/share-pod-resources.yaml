@@ -2,6 +2,8 @@
 # Makes the added containers share pod-level resources. For a resource with a pod-level
 # limit they set nothing, because their request would replace the one that defaults to
 # that limit. For a resource with a pod-level request they request 0.
+# A LimitRange replaces a missing request with its default, which can exceed the pod's limit.
+# In such a namespace, the pod needs pod-level requests as well as limits.
 #
 # Kustomize selects only by metadata, so the pod's limits, and then its requests, serve as
 # the workload's labels. The temporary field "locksidecar" keeps the real labels, and the
