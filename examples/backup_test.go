@@ -138,11 +138,12 @@ func (h *backupHosts) underSchedule() {
 	h.runSchedule("locksidecar schedule --attempts 1 backup '@every 1s'")
 }
 
-// scheduleBackup runs a block of a guide, with the advised backup in place of its command.
+// scheduleBackup runs a block of a guide, with the backup of "schedule --help" in place of its command.
 func scheduleBackup(t *testing.T, block string) {
 	job, _, _ := strings.Cut(everySecond(block), " -- ")
 	job = strings.Replace(job, "nightly-report", "backup", 1)
-	newBackupHosts(t, advisedBackup(t)).runSchedule(job)
+	help := findAll(t, "docs/commands.md", `(?s)\n## locksidecar schedule\n.*`)[0][0]
+	newBackupHosts(t, backupCommand.FindString(help)).runSchedule(job)
 }
 
 func (h *backupHosts) runSchedule(job string) {
