@@ -78,7 +78,7 @@ func (r release) testInstallChart(t *testing.T) {
 		"--set", "store.type=kubernetes,store.kubernetes.namespaces={"+namespace.Name+"}")
 
 	image := publicRegistry + "/" + imagePath + ":" + r.tag
-	want := []string{image, image} // the sidecar, and the container that copies the binary
+	want := []string{image}
 	var got []string
 	var err error
 	if !verify.Poll(time.Minute, 100*time.Millisecond, func() bool {
