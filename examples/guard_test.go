@@ -24,6 +24,13 @@ func TestExamplesUseTheDefaultRestartGuard(t *testing.T) {
 			t.Errorf("%s has %s, want the default restart guard", file, match)
 		}
 	}
+
+	// The README's text names the setting, for tests.
+	for _, block := range readBlocks(t, "README.md") {
+		if match := setting.FindString(block.code); match != "" {
+			t.Errorf("README.md has %s under %q, want the default restart guard", match, block.section)
+		}
+	}
 }
 
 func TestHelpExtendsLockUnderRestartGuard(t *testing.T) {

@@ -175,10 +175,10 @@ func TestReferenceListsAllCauses(t *testing.T) {
 }
 
 func TestOpenAPIListsAllGrantFields(t *testing.T) {
-	schemas := strings.Join(openAPIBlock(t, "  schemas:"), "\n")
+	schema := strings.Join(openAPIBlock(t, "    Grant:"), "\n")
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[api.Grant]()) {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		if !field.Anonymous && !strings.Contains(schemas, " "+name+":") {
+		if !field.Anonymous && !strings.Contains(schema, "\n        "+name+":") {
 			t.Errorf("docs/openapi.yaml does not describe the field %s", name)
 		}
 	}
