@@ -101,7 +101,7 @@ func (r release) goEnvironment(t *testing.T) []string {
 
 		// With the flags of make build, the release has already compiled the dependencies.
 		"CGO_ENABLED=0",
-		"GOFLAGS=-modcacherw -trimpath -tags=grpcnotrace",
+		"GOFLAGS=-modcacherw -trimpath -gcflags=all=-dwarf=false -tags=grpcnotrace",
 	}
 }
 

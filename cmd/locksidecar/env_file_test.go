@@ -11,7 +11,7 @@ import (
 // hostWithEnvFile returns a host without settings in its environment, and its --env-file flag.
 func hostWithEnvFile(t *testing.T, more string) (host commander, flag string) {
 	t.Helper()
-	content := "export LOCKSIDECAR_REDIS_ADDRS=" + redistest.Start(t).Addr() + " # ours\r\n" + more
+	content := "export LOCKSIDECAR_REDIS_ADDRS=" + redistest.Start(t).Addr() + " # ours\r\nLOCKSIDECAR_REDIS_RESTART_GUARD=0s\n" + more
 	return commander{t: t}, "--env-file=" + writeFile(t, content)
 }
 

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -249,16 +250,24 @@ func TestLateHookKeepsTheLocksOfItsContainer(t *testing.T) {
 }
 
 // A sidecar that resumes finds both the exit and a request of the restarted container. Either
-// can be first, so there are several rounds.
+// can be first, so there are 20 rounds. Each waits 5 s for a hook, so several sidecars share them.
 func TestPausedSidecarKeepsTheLockOfTheRestartedContainer(t *testing.T) {
 	t.Parallel()
+	var sidecars sync.WaitGroup
+	for i := range 5 {
+		sidecars.Go(func() { t.Run(fmt.Sprint(i), func(t *testing.T) { restartWhilePaused(t, 4) }) })
+	}
+	sidecars.Wait()
+}
+
+func restartWhilePaused(t *testing.T, rounds int) {
 	p, rival := startWatchingPods(t)
 	conn, err := net.Dial("tcp", strings.TrimPrefix(p.URL, "http://"))
 	verify.NoError(t, err)
 	defer conn.Close()
 	responses := bufio.NewReader(conn)
 
-	for round := range 20 {
+	for round := range rounds {
 		key := fmt.Sprint("k", round)
 		send := func() { fmt.Fprintf(conn, "POST /locks/%s?owner=1 HTTP/1.1\r\nHost: localhost\r\n\r\n", key) }
 		receive := func() response {
