@@ -6,7 +6,7 @@
 
   <groupId>io.github.locksidecar</groupId>
   <artifactId>locksidecar</artifactId>
-  <version>0.10.0</version>
+  <version>0.11.0</version>
 
   <name>locksidecar</name>
   <description>Distributed locks, semaphores and leader election through a locksidecar</description>

@@ -5,7 +5,7 @@ import io.github.locksidecar.LockClient;
  * List the key in the sidecar's LOCKSIDECAR_METRIC_KEYS, or a standby raises an alert.
  */
 public final class Leader {
-  /** Usage: java -cp locksidecar-0.10.0.jar Leader.java KEY. */
+  /** Usage: java -cp locksidecar-0.11.0.jar Leader.java KEY. */
   public static void main(String[] args) throws InterruptedException {
     new LockClient().lead(args[0], lock -> {
       System.out.println("leading " + lock.fencingToken());

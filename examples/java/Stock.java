@@ -15,7 +15,7 @@ import java.time.Duration;
 public final class Stock {
   private static final String LOCK_NOT_HELD = "LS001";
 
-  /** Usage: java -cp locksidecar-0.10.0.jar:postgresql.jar Stock.java ITEM. */
+  /** Usage: java -cp locksidecar-0.11.0.jar:postgresql.jar Stock.java ITEM. */
   public static void main(String[] args) throws InterruptedException, SQLException {
     int item = Integer.parseInt(args[0]);
     Boolean sold = null; // until the transaction has committed

@@ -5,7 +5,7 @@ import java.time.Duration;
 
 /** A worker that holds a lock while it works, and stops if the lock is lost. */
 public final class Worker {
-  /** Usage: java -cp locksidecar-0.10.0.jar Worker.java KEY [STEPS]. */
+  /** Usage: java -cp locksidecar-0.11.0.jar Worker.java KEY [STEPS]. */
   public static void main(String[] args) throws InterruptedException {
     int steps = args.length > 1 ? Integer.parseInt(args[1]) : 1000;
 

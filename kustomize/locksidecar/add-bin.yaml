@@ -20,7 +20,7 @@ patch: |
             - args:
               - install
               - /opt/locksidecar
-              image: ghcr.io/locksidecar/locksidecar:0.10.0
+              image: ghcr.io/locksidecar/locksidecar:0.11.0
               imagePullPolicy: IfNotPresent
               name: locksidecar-bin
               resources:
@@ -69,7 +69,7 @@ patch: |
         - args:
           - install
           - /opt/locksidecar
-          image: ghcr.io/locksidecar/locksidecar:0.10.0
+          image: ghcr.io/locksidecar/locksidecar:0.11.0
           imagePullPolicy: IfNotPresent
           name: locksidecar-bin
           resources:

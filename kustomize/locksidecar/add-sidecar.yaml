@@ -39,7 +39,7 @@ patch: |
               envFrom:
               - configMapRef:
                   name: locksidecar
-              image: ghcr.io/locksidecar/locksidecar:0.10.0
+              image: ghcr.io/locksidecar/locksidecar:0.11.0
               imagePullPolicy: IfNotPresent
               name: locksidecar
               ports:
@@ -125,7 +125,7 @@ patch: |
           envFrom:
           - configMapRef:
               name: locksidecar
-          image: ghcr.io/locksidecar/locksidecar:0.10.0
+          image: ghcr.io/locksidecar/locksidecar:0.11.0
           imagePullPolicy: IfNotPresent
           name: locksidecar
           ports:

@@ -11,7 +11,7 @@ from ._errors import Error, InvalidRequest, LockHeld, LockLost, Unavailable
 from ._holders import Holder, Holders
 from ._lock import AsyncLock, Lock
 
-__version__ = "0.10.0"
+__version__ = "0.11.0"
 
 __all__ = [
     "AsyncLock",
