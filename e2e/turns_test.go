@@ -17,12 +17,13 @@ import (
 )
 
 // Both kinds of worker request the lock again after a failure, so no container should restart.
-// After SIGTERM they finish their turn, which lasts at least until the time in /journal/until.
+// After SIGTERM they finish their turn, which lasts at least until the time in /journal/until,
+// or in the file that $UNTIL names.
 const (
 	turnWork = `record() { echo "$(date +%s%N) $1 work $LOCK_FENCING_TOKEN $HOSTNAME.1" >>"/journal/$HOSTNAME.1.log"; }
 		record enter
 		for step in 1 2 3 4 5; do sleep 0.1; record beat; done
-		while [ "$(date +%s)" -lt "$(cat /journal/until 2>/dev/null || echo 0)" ]; do sleep 0.1; record beat; done
+		while [ "$(date +%s)" -lt "$(cat "/journal/${UNTIL:-until}" 2>/dev/null || echo 0)" ]; do sleep 0.1; record beat; done
 		record exit`
 
 	curlTurns = `trap 'exit 0' TERM
@@ -41,8 +42,19 @@ const (
 // deployTurns starts two workers in the namespace of the manual's commands.
 func (s *scenario) deployTurns(name, script string, annotations map[string]string) {
 	s.Helper()
-	app := s.script(script)
-	app.Args = []string{name, turnWork}
+	s.deploy(name, annotations, corev1.PodSpec{Containers: []corev1.Container{s.takingTurns("app", script)}})
+}
+
+func (s *scenario) takingTurns(name, script string) corev1.Container {
+	container := s.script(script)
+	container.Name = name
+	container.Args = []string{name, turnWork}
+	return container
+}
+
+func (s *scenario) deploy(name string, annotations map[string]string, spec corev1.PodSpec) {
+	s.Helper()
+	spec.Volumes = append(spec.Volumes, s.journalVolume())
 	labels := map[string]string{"app": name, "locksidecar.io/inject": "true"}
 
 	_, err := s.client.AppsV1().Deployments("default").Create(s.ctx(), &appsv1.Deployment{
@@ -52,7 +64,7 @@ func (s *scenario) deployTurns(name, script string, annotations map[string]strin
 			Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": name}},
 			Template: corev1.PodTemplateSpec{
 				ObjectMeta: metav1.ObjectMeta{Labels: labels, Annotations: annotations},
-				Spec:       corev1.PodSpec{Containers: []corev1.Container{app}, Volumes: []corev1.Volume{s.journalVolume()}},
+				Spec:       spec,
 			},
 		},
 	}, metav1.CreateOptions{})

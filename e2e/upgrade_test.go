@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,10 +21,8 @@ const (
 	pageRepository    = "registry.example.com/locksidecar"
 	defaultRepository = "ghcr.io/locksidecar/locksidecar"
 
-	// The page's blocks restart the Deployment "worker". These two keep their sidecars meanwhile.
-	otherDeployments = "deployment/late deployment/exec"
-
 	exitAnnotation = "locksidecar.io/release-on-exit"
+	binAnnotation  = "locksidecar.io/bin"
 
 	// newSuffix marks the version of the working tree's binary and image. The source declares the
 	// latest release's version until the next release is prepared.
@@ -39,11 +38,31 @@ func TestUpgradeAsDocumented(t *testing.T) {
 
 	t.Run("production", func(t *testing.T) {
 		u := newUpgrader(t, "upgrade-production", pageRepository)
+		u.others = append(u.others, "shared")
 		defer u.cleanUp()
-		u.installFromOldGuide()
+		u.installFromOldGuide("")
 
+		u.phase("the changelog's steps", u.prepareWorkloads, u.oldVersion)
 		u.phase("a wrong value", u.upgradeWithWrongValue, u.oldVersion)
-		u.upgradeAndRollBack()
+		revision := u.currentRevision()
+		u.phase("the upgrade", u.upgrade, u.oldVersion, u.newVersion)
+		u.phase("the exit of one container", u.deletePodWithSharedLock, u.newVersion)
+		u.phase("the rollback", func() { u.rollBackTo(revision) }, u.newVersion, u.oldVersion)
+	})
+
+	t.Run("a full cache", func(t *testing.T) {
+		u := newUpgrader(t, "upgrade-cache", pageRepository)
+		u.others = append(u.others, "shared")
+		defer u.cleanUp()
+		u.fillCache()
+		u.installFromOldGuide("extraEnv: {" + checksSetting + ": eviction}")
+
+		u.evictingPhase("the changelog's steps", u.prepareWorkloads, u.oldVersion)
+		revision := u.currentRevision()
+		u.evictingPhase("the upgrade", u.upgrade, u.oldVersion, u.newVersion)
+		u.evictingPhase("the end of the accepted check", u.stopAcceptingEviction, u.newVersion)
+		u.evictingPhase("the step before the rollback", u.acceptEviction, u.newVersion)
+		u.evictingPhase("the rollback", func() { u.rollBackTo(revision) }, u.newVersion, u.oldVersion)
 	})
 
 	t.Run("only an address", func(t *testing.T) {
@@ -51,7 +70,9 @@ func TestUpgradeAsDocumented(t *testing.T) {
 		defer u.cleanUp()
 		u.installWithAddress()
 
-		u.upgradeAndRollBack()
+		revision := u.currentRevision()
+		u.phase("the upgrade", u.upgrade, u.oldVersion, u.newVersion)
+		u.phase("the rollback", func() { u.rollBackTo(revision) }, u.newVersion, u.oldVersion)
 	})
 
 	t.Run("a Redis user", func(t *testing.T) {
@@ -70,6 +91,9 @@ type upgrader struct {
 	oldVersion, newVersion string
 	repository             string
 	versions               map[string]string // of each sidecar so far, by the name of its pod
+
+	// The page's blocks restart the Deployment "worker". These keep their sidecars meanwhile.
+	others []string
 }
 
 func newUpgrader(t *testing.T, name, repository string) upgrader {
@@ -87,11 +111,18 @@ func newUpgrader(t *testing.T, name, repository string) upgrader {
 		newVersion: o.submatch(chart, `(?m)^appVersion: (.*)$`) + newSuffix,
 		repository: repository,
 		versions:   map[string]string{},
+		others:     []string{"exec", "late"},
 	}
 }
 
+func (u upgrader) all() []string { return slices.Concat(u.others, []string{"worker"}) }
+
+func deploymentArguments(names []string) string {
+	return "deployment/" + strings.Join(names, " deployment/")
+}
+
 func (u upgrader) cleanUp() {
-	u.run("kubectl delete --ignore-not-found --cascade=foreground secret/locksidecar-redis deployment/worker " + otherDeployments + uninstallChart + deleteMonitoringCRDs)
+	u.run("kubectl delete --ignore-not-found --cascade=foreground secret/locksidecar-redis " + deploymentArguments(u.all()) + uninstallChart + deleteMonitoringCRDs)
 }
 
 func (u upgrader) oldGuide() string {
@@ -102,12 +133,13 @@ func (u upgrader) pushOldImage() {
 	u.old.run(strings.ReplaceAll(u.blocks(u.oldGuide(), "## 2. Push the image")[0], pageRepository, u.repository))
 }
 
-func (u upgrader) installFromOldGuide() {
+func (u upgrader) installFromOldGuide(moreValues string) {
 	u.pushOldImage()
 	u.old.addValues(u.oldGuide(), "## 3. Choose the values")
+	u.old.run("echo '" + moreValues + "' >>values.yaml")
 	u.old.run(u.blocks(u.oldGuide(), "## 4. Install")[0])
 
-	u.startWorkers(map[string]string{exitAnnotation: "app"})
+	u.startProductionWorkers()
 	u.old.turnOnAlerts(u.oldGuide())
 }
 
@@ -142,8 +174,8 @@ func (u upgrader) startWorkers(lateAnnotations map[string]string) {
 	home := u.inNamespace(u.home)
 	home.deployTurns("worker", curlTurns, nil)
 	home.deployTurns("late", curlTurns, lateAnnotations)
-	home.deployTurns("exec", execTurns, map[string]string{"locksidecar.io/bin": "true"})
-	u.awaitVersion(u.oldVersion, "worker", "late", "exec")
+	home.deployTurns("exec", execTurns, map[string]string{binAnnotation: "true"})
+	u.awaitVersion(u.oldVersion, u.all()...)
 }
 
 func (u upgrader) firstACLCommand(page string) string {
@@ -185,25 +217,24 @@ func (u upgrader) upgradeWorker() {
 func (u upgrader) upgrade() {
 	u.upgradeWorker()
 	workloads := u.run(u.blocks(upgradePage, "## Upgrade with Helm")[1])
-	verify.Contains(u.T, "the workloads", workloads, "Deployment default/exec\nDeployment default/late\nDeployment default/worker\n")
+	verify.Contains(u.T, "the workloads", workloads, "Deployment default/"+strings.Join(u.all(), "\nDeployment default/")+"\n")
 
-	u.run("kubectl rollout restart " + otherDeployments)
-	u.awaitVersion(u.newVersion, "worker", "late", "exec")
-}
-
-func (u upgrader) upgradeAndRollBack() {
-	revision := u.currentRevision()
-	u.phase("the upgrade", u.upgrade, u.oldVersion, u.newVersion)
-	u.phase("the rollback", func() { u.rollBackTo(revision) }, u.newVersion, u.oldVersion)
-	u.wantNoGuardWarning()
+	u.restart(u.others, u.newVersion)
 }
 
 func (u upgrader) rollBackTo(revision string) {
 	u.run(strings.Replace(u.blocks(upgradePage, "## Roll back")[0], "REVISION", revision, 1))
 	u.awaitBothVersions(u.oldVersion, u.newVersion)
 
-	u.run("kubectl rollout restart " + otherDeployments)
-	u.awaitVersion(u.oldVersion, "worker", "late", "exec")
+	u.restart(u.others, u.oldVersion)
+	u.wantNoGuardWarning()
+}
+
+// restart replaces the pods of the Deployments. Every pod must then have the version.
+func (u upgrader) restart(deployments []string, version string) {
+	u.Helper()
+	u.run("kubectl rollout restart " + deploymentArguments(deployments))
+	u.awaitVersion(version, u.all()...)
 }
 
 func (u upgrader) currentRevision() string {
@@ -213,7 +244,7 @@ func (u upgrader) currentRevision() string {
 // wantNoGuardWarning checks that each sidecar has the guard that Redis has. A sidecar reads
 // that guard before its first lock, and would have warned by then.
 func (u upgrader) wantNoGuardWarning() {
-	for _, pod := range u.awaitTurns("worker", "late", "exec") {
+	for _, pod := range u.awaitTurns(u.all()...) {
 		if log := u.sidecarLog(pod.Name); strings.Contains(log, `"check":"restart_guard"`) {
 			u.Errorf("the sidecar of %s warned of the restart guard:\n%s", pod.Name, log)
 		}
@@ -254,7 +285,7 @@ func (u upgrader) awaitBothVersions(ofWorker, ofOthers string) {
 	u.Helper()
 	start := time.Now()
 	u.awaitVersion(ofWorker, "worker")
-	u.awaitVersion(ofOthers, "late", "exec")
+	u.awaitVersion(ofOthers, u.others...)
 	u.eventually(time.Minute, "the lock has passed between the versions four times", func() (bool, string) {
 		holds := u.holdsSince(start)
 		return u.versionChanges(holds) >= 4, fmt.Sprint(holds)
