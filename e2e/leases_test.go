@@ -105,7 +105,6 @@ func TestChartWithLeases(t *testing.T) {
 // because each needs a responsive API server.
 func TestLeaseStore(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 
 	t.Run("contention", func(t *testing.T) {
 		s := newLeaseScenario(t, "contend")

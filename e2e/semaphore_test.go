@@ -30,7 +30,9 @@ func TestSemaphoreAcrossPods(t *testing.T) {
 
 func shareSemaphore(s *scenario) {
 	app := s.script(workUntilStopped)
-	app.Command = append([]string{"/opt/locksidecar/locksidecar", "exec", "--limit=2", "--ttl=5s", "pool", "--"}, app.Command...)
+
+	// The holders must keep their permits while pods start on the same machine. With this TTL, a renewal may take 8 s.
+	app.Command = append([]string{"/opt/locksidecar/locksidecar", "exec", "--limit=2", "--ttl=20s", "pool", "--"}, app.Command...)
 	app.VolumeMounts = append(app.VolumeMounts, corev1.VolumeMount{Name: "bin", MountPath: "/opt/locksidecar"})
 	spec := s.podSpec(10*time.Second, app)
 	spec.RestartPolicy = corev1.RestartPolicyNever
