@@ -53,7 +53,8 @@ func (u upgrader) stopAcceptingEviction() {
 }
 
 func (u upgrader) acceptEviction() {
-	u.run("helm upgrade locksidecar charts/locksidecar --namespace locksidecar --reset-then-reuse-values --set extraEnv." + checksSetting + "=eviction; sleep 5")
-	u.restart(u.all(), u.newVersion)
+	u.run(u.blocks(changelog, "### Rollback to 0.10.0")[0])
+	u.awaitVersion(u.newVersion, u.all()...)
+	u.restart(u.others, u.newVersion)
 	u.wantSetting(u.podsOf("worker"), checksSetting, "eviction")
 }
