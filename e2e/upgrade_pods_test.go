@@ -76,6 +76,12 @@ func (u upgrader) deletePodWithSharedLock() {
 		return until
 	}
 
+	for _, container := range u.podsOf("shared")[0].Spec.Containers {
+		if container.Lifecycle == nil || container.Lifecycle.PostStart == nil {
+			u.Fatalf("the container %s has no hook, so its exit could release nothing", container.Name)
+		}
+	}
+
 	workFor(time.Hour)
 	start := time.Now()
 	turn := u.await(time.Minute, "a pod with a shared lock works", func(e journal.Event) bool {
