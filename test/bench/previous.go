@@ -27,17 +27,12 @@ func (r *runner) startPrevious(b backend, sidecars int) *version {
 	return &version{name: release.Version, sidecars: r.startVersion(must(release.Build()), sidecars, "", b.settings...), storeCPU: b.cpuSeconds}
 }
 
-// previousOnRedis gives each version a server, so that neither works with the other's restart guard keys.
 func previousOnRedis(r *runner) []result {
-	previous := r.startPrevious(startRedisBackend(r), 1)
-	current := r.startCurrent(startRedisBackend(r), 1)
-
-	r.measureVersions(unlimited, current, previous)
-	return current.results("Redis", previous)
+	return r.compareOnOwnServers("Redis", startRedisBackend)
 }
 
 func previousOnRedlock(r *runner) []result {
-	return r.compareWithPrevious("Redlock", startRedlockBackend(r), 1, unlimited)
+	return r.compareOnOwnServers("Redlock", startRedlockBackend)
 }
 
 // previousOnEtcd lets both versions use the leader, because a follower forwards each write.
@@ -53,13 +48,18 @@ func previousOnKubernetes(r *runner) []result {
 	return r.compareWithPrevious("Kubernetes", startKubernetesBackend(r), sidecars, sidecars*acquisitions/(1+versionRounds))
 }
 
-// previousOnPostgres gives each version a server, on which it creates its own schema.
 func previousOnPostgres(r *runner) []result {
-	previous := r.startPrevious(startPostgresBackend(r), 1)
-	current := r.startCurrent(startPostgresBackend(r), 1)
+	return r.compareOnOwnServers("PostgreSQL", startPostgresBackend)
+}
+
+// compareOnOwnServers is for the stores in which the versions would share a schema, or the keys of
+// the restart guard. Shared servers would show only the cost during an upgrade.
+func (r *runner) compareOnOwnServers(store string, start func(*runner) backend) []result {
+	previous := r.startPrevious(start(r), 1)
+	current := r.startCurrent(start(r), 1)
 
 	r.measureVersions(unlimited, current, previous)
-	return current.results("PostgreSQL", previous)
+	return current.results(store, previous)
 }
 
 func (r *runner) compareWithPrevious(store string, b backend, sidecars, maxCyclesPerRound int) []result {
