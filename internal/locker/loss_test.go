@@ -74,6 +74,33 @@ func TestEachLossIsLoggedCountedAndListedOnce(t *testing.T) {
 			e.advance(6 * time.Second)
 			e.wantErr(s.releaseGrant(grant), nil)
 		}},
+		"the client reports a stop that the sidecar could not see": {locker.CauseExpired, func(e *env, s *sidecar) {
+			grant := s.acquire("k", likeExec)
+			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{WorkStopped: new(true)}), nil)
+		}},
+		"the client reports a stop before max_hold": {locker.CauseMaxHold, func(e *env, s *sidecar) {
+			grant := s.acquire("k", likeExec, maxHold(time.Minute))
+			e.advance(55 * time.Second)
+			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{WorkStopped: new(true)}), nil)
+		}},
+		"the client reports that it has waited for a late renewal": {"", func(e *env, s *sidecar) {
+			grant := s.acquire("k", likeExec)
+			s.link.Inject(storeDown)
+			e.advance(23 * time.Second)
+			s.link.Heal()
+			e.advance(4 * time.Second)
+			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{WorkStopped: new(false)}), nil)
+		}},
+		"a report does not hide an expiry": {locker.CauseExpired, func(e *env, s *sidecar) {
+			grant := s.acquire("k", likeExec)
+			s.link.Inject(storeDown)
+			e.advance(28 * time.Second)
+			e.wantLostErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{WorkStopped: new(false)}), locker.CauseExpired)
+		}},
+		"a caller that may not be the holder reports a stop": {"", func(e *env, s *sidecar) {
+			s.acquire("k", likeExec)
+			e.wantErr(s.Release("k", locker.Handle{}, locker.ReleaseOptions{WorkStopped: new(true)}), nil)
+		}},
 		"the work ends early in an outage": {"", func(e *env, s *sidecar) {
 			grant := s.acquire("k", likeExec)
 			s.link.Inject(storeDown)

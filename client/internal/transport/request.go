@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -40,7 +41,14 @@ type Response struct {
 // Call has no timeout of its own. If ctx ends first, the error is the context's cause, and
 // the sidecar may still have executed the request.
 func (s *Sidecar) Call(ctx context.Context, method, path string, params url.Values, result any) (Response, error) {
-	response, err := s.send(ctx, s.Calls, method, path, params, http.Header{"Accept": {"application/json"}})
+	return s.CallWithHeader(ctx, method, path, params, nil, result)
+}
+
+// CallWithHeader is [Sidecar.Call] with additional header fields.
+func (s *Sidecar) CallWithHeader(ctx context.Context, method, path string, params url.Values, extra http.Header, result any) (Response, error) {
+	header := http.Header{"Accept": {"application/json"}}
+	maps.Copy(header, extra)
+	response, err := s.send(ctx, s.Calls, method, path, params, header)
 	if err != nil {
 		return Response{}, err
 	}
