@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/locksidecar/locksidecar/test/robustness/history"
 )
@@ -44,7 +43,6 @@ func (s *sidecar) readLossReport(index int) history.LossReport {
 			var message struct {
 				Msg, Key, Cause, Admin string
 				Fence                  int64
-				HeldFor                string `json:"held_for"`
 			}
 			_ = json.Unmarshal(line, &message) // the last line can be incomplete
 
@@ -52,9 +50,7 @@ func (s *sidecar) readLossReport(index int) history.LossReport {
 			case message.Msg == "listening":
 				adminAddr = message.Admin
 			case strings.HasPrefix(message.Msg, "lock lost"):
-				loss := history.LoggedLoss{Key: message.Key, Token: message.Fence, Cause: message.Cause}
-				loss.HeldFor, _ = time.ParseDuration(message.HeldFor) // 0 excuses nothing
-				report.Logged = append(report.Logged, loss)
+				report.Logged = append(report.Logged, history.LoggedLoss{Key: message.Key, Token: message.Fence, Cause: message.Cause})
 				report.LastLogged[message.Cause]++
 			}
 		}

@@ -21,7 +21,7 @@ var network = &proxy{name: "network", affected: func(b *testbed) (messages int) 
 }}
 
 var networkFaults = []fault{
-	{name: history.LatencyFault, impact: history.Harmless, inject: addLatency, proxy: network},
+	{name: "latency", impact: history.Harmless, inject: addLatency, proxy: network},
 	{name: "short-stall", impact: history.Survivable, inject: stallBriefly, proxy: network},
 	{name: "late-requests", impact: history.Outage, local: true, inject: delayRequests, proxy: network},
 	{name: "late-responses", impact: history.Outage, local: true, inject: delayResponses, proxy: network},

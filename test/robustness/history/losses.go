@@ -20,10 +20,9 @@ type LossReport struct {
 
 // LoggedLoss is one "lock lost" message.
 type LoggedLoss struct {
-	Key     string
-	Token   int64
-	Cause   string
-	HeldFor time.Duration
+	Key   string
+	Token int64
+	Cause string
 }
 
 const (
@@ -46,9 +45,7 @@ func checkLossReports(h History) (found []Violation) {
 			}
 			logged := report.lossesOf(c)
 			if problem := h.judgeLossReport(c, logged); problem != "" {
-				v := violation([]Claim{c}, "claim %d %s; logged: %+v", c.ID, problem, logged)
-				v.DependsOnSpeed = c.mayDisagreeOnExpiry(logged)
-				found = append(found, v)
+				found = append(found, violation([]Claim{c}, "claim %d %s; logged: %+v", c.ID, problem, logged))
 			}
 		}
 	}
@@ -73,48 +70,23 @@ func (h History) judgeLossReport(c Claim, logged []LoggedLoss) string {
 	// A killed process may not have written its log, or its journal after the log.
 	killed := slices.ContainsFunc(faults, func(f Fault) bool { return strings.HasPrefix(f.Name, "sigkill") })
 
-	// A stall can stop exec without the sidecar's knowledge.
+	// A stall can stop exec without the sidecar's knowledge, and keep its release from arriving.
 	stalled := c.Exec && slices.ContainsFunc(faults, func(f Fault) bool { return f.Stall })
-
-	// With a short TTL, a slow renewal can reach the sidecar just before exec must stop, and
-	// reach exec just after. That needs a delay far shorter than a stall.
-	slowRenewal := c.Exec && c.TTL < SurvivorTTL && h.isNearLatencyOnly(c)
 
 	seenCause, seen := c.seenLoss()
 	switch {
 	case len(logged) > 1 && !killed:
 		return "was logged as lost more than once"
-	case len(logged) == 0 && seen && !killed && !stalled && !slowRenewal:
+	case len(logged) == 0 && seen && !killed && !stalled:
 		return "was lost, but not logged"
 	case len(logged) != 1:
 		return ""
 	case seenCause != "" && !killed && seenCause != strings.Replace(logged[0].Cause, "broken", "taken", 1):
 		return "was reported to its client with the cause " + seenCause
-	case !c.canBeLostBy(logged[0], faults, h.isNearFault(c)):
+	case !c.canBeLostBy(logged[0], faults):
 		return "met nothing that explains its cause"
 	}
 	return ""
-}
-
-// mayDisagreeOnExpiry reports whether a delay can explain a wrong report. exec and its sidecar each
-// decide whether a renewal came in time, so either can be alone in seeing an expiry.
-func (c Claim) mayDisagreeOnExpiry(logged []LoggedLoss) bool {
-	return c.Exec && (len(logged) == 0 || len(logged) == 1 && logged[0].Cause == "expired")
-}
-
-// isNearFault reports whether a fault other than a break has met a claim, or has just preceded it.
-func (h History) isNearFault(c Claim) bool {
-	return slices.ContainsFunc(h.faultsDuring(c, c.lifetime().widen(recoveryTime, 0)), func(f Fault) bool { return f.Effect != Breaks })
-}
-
-// isNearLatencyOnly reports whether added latency has met a claim or has just preceded it, and no
-// worse fault was near.
-func (h History) isNearLatencyOnly(c Claim) bool {
-	near := c.lifetime().widen(recoveryTime, 0)
-	if h.faultsDuring(c, near.widen(0, afterLastEvent)).impact() > Harmless {
-		return false
-	}
-	return slices.ContainsFunc(h.faultsDuring(c, near), func(f Fault) bool { return f.Name == LatencyFault })
 }
 
 // seenLoss reports whether the client learned that it had lost the lock. The cause of exec's
@@ -135,7 +107,7 @@ func (c Claim) endedWell() bool {
 	})
 }
 
-func (c Claim) canBeLostBy(loss LoggedLoss, fs faults, nearFault bool) bool {
+func (c Claim) canBeLostBy(loss LoggedLoss, fs faults) bool {
 	// A break alone must never look like a failure, which would raise an alert.
 	failed := slices.ContainsFunc(fs, func(f Fault) bool {
 		return f.Effect != Breaks && (f.Impact > Harmless || f.Effect != NoEffect)
@@ -151,10 +123,7 @@ func (c Claim) canBeLostBy(loss LoggedLoss, fs faults, nearFault bool) bool {
 	case "gone", "taken":
 		return failed
 	case "expired": // also of a lock that its client did not renew or refer to
-		// While a fault delays a renewal, a command can end before exec must stop it, and its
-		// release arrive after that time.
-		renewalWasLate := c.Exec && loss.HeldFor > c.TTL/3 && nearFault
-		return failed || !c.endedWell() || renewalWasLate
+		return failed || !c.endedWell()
 	}
 	return false // no client releases by force
 }

@@ -1,7 +1,5 @@
 package history
 
-import "time"
-
 // logging adds a report with the given causes for the grant with the fencing token 1.
 func (h History) logging(causes ...string) History {
 	var report LossReport
@@ -20,20 +18,8 @@ func lossExamples() map[string][]example {
 	}
 	direct := command(1, 5, 1)
 	direct.Direct = true
-	shortTTL := command(1, 5, 1)
-	shortTTL.TTL = 3 * time.Second
-	underLatency := func(c Claim) History {
-		h := of(c).under(Harmless, NoEffect, 2, 4)
-		h.Faults[0].Name = LatencyFault
-		return h
-	}
-	succeededAfter := func(heldFor time.Duration) History {
-		succeeded := command(1, 5, 1)
-		succeeded.Events[1].Status = 0
-		h := of(succeeded).logging("expired")
-		h.LossReports[0].Logged[0].HeldFor = heldFor
-		return h
-	}
+	succeeded := command(1, 5, 1)
+	succeeded.Events[1].Status = 0
 	killed := lostBy("shutdown").under(Outage, Restarts, 2, 3)
 	killed.Faults[0].Name = "sigkill (sidecar 0)"
 
@@ -47,21 +33,15 @@ func lossExamples() map[string][]example {
 			{"logged twice", lostBy("expired").logging("expired", "expired"), true},
 			{"logged with another cause", lostBy("gone").under(Outage, LosesData, 2, 3).logging("expired"), true},
 			{"exec stopped first", of(command(1, 5, 1)).under(Outage, NoEffect, 2, 6).logging(), true},
-			{"exec stopped just as a slow renewal arrived", underLatency(shortTTL).logging(), false},
-			{"the same just after an outage", underLatency(shortTTL).under(Outage, NoEffect, 0, 0.5).logging(), true},
-			{"the same under another harmless fault", of(shortTTL).under(Harmless, NoEffect, 2, 4).logging(), true},
-			{"exec with a short TTL stopped in an outage", of(shortTTL).under(Outage, NoEffect, 2, 6).logging(), true},
-			{"exec with a short TTL stopped without a fault", of(shortTTL).logging(), true},
-			{"exec with a long TTL stopped under latency", underLatency(command(1, 5, 1)).logging(), true},
+			{"exec stopped under latency", of(command(1, 5, 1)).under(Harmless, NoEffect, 2, 4).logging(), true},
+			{"exec stopped without a fault", of(command(1, 5, 1)).logging(), true},
 			{"exec --direct has its own log", of(direct).logging(), false},
 			{"a break", lostBy("taken").under(Outage, Breaks, 2, 3).logging("broken"), false},
 			{"a break logged as a takeover", lostBy("taken").under(Outage, Breaks, 2, 3).logging("taken"), true},
 			{"a takeover logged as a break", lostBy("taken").under(Outage, LosesData, 2, 3).logging("broken"), true},
 			{"a release logged as a loss", of(grant(1, 1, release(2))).logging("expired"), true},
-			{"exec's release logged as a loss", succeededAfter(time.Second), true},
-			{"exec's release during a late renewal", succeededAfter(8*time.Second).under(Harmless, NoEffect, 2, 3), false},
-			{"the same without a fault", succeededAfter(8 * time.Second), true},
-			{"the same long before a fault", succeededAfter(8*time.Second).under(Harmless, NoEffect, 15, 16), true},
+			{"exec's release logged as a loss", of(succeeded).logging("expired"), true},
+			{"the same under latency", of(succeeded).under(Harmless, NoEffect, 2, 3).logging("expired"), true},
 			{"not counted", History{LossReports: []LossReport{{LastLogged: map[string]int{"gone": 1}}}}, true},
 		},
 	}
