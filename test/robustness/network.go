@@ -21,7 +21,7 @@ var network = &proxy{name: "network", affected: func(b *testbed) (messages int) 
 }}
 
 var networkFaults = []fault{
-	{name: "latency", impact: history.Harmless, inject: addLatency, proxy: network},
+	{name: "latency", impact: history.Harmless, inject: addLatency, roundTrip: raisedRoundTrip, proxy: network},
 	{name: "short-stall", impact: history.Survivable, inject: stallBriefly, proxy: network},
 	{name: "late-requests", impact: history.Outage, local: true, inject: delayRequests, proxy: network},
 	{name: "late-responses", impact: history.Outage, local: true, inject: delayResponses, proxy: network},
@@ -33,9 +33,12 @@ var networkFaults = []fault{
 
 // addLatency raises the round trip by at least 50 ms, to at most the documented 200 ms.
 func addLatency(b *testbed, s step) {
+	degrade(b.links(), faultproxy.Condition{RoundTrip: raisedRoundTrip(b, s)}, s.duration)
+}
+
+func raisedRoundTrip(b *testbed, s step) time.Duration {
 	const unit = 50 * time.Millisecond
-	roundTrip := max(time.Duration(1+s.choice%4)*unit, b.roundTrip+unit)
-	degrade(b.links(), faultproxy.Condition{RoundTrip: roundTrip}, s.duration)
+	return max(time.Duration(1+s.choice%4)*unit, b.roundTrip+unit)
 }
 
 func stallBriefly(b *testbed, _ step) {

@@ -68,6 +68,8 @@ type fault struct {
 
 	proxy *proxy // that injects it, if any
 
+	roundTrip func(*testbed, step) time.Duration // that it causes, unless nil
+
 	// limit is how long the fault may take for its impact to apply, or 0 for any time. A slow
 	// machine can exceed it, which counts as a stall.
 	limit time.Duration

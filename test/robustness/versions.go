@@ -60,6 +60,7 @@ func (b *testbed) binaryOf(sidecar int) string {
 func mixedQueueScenario(store storeKind, seed uint64) scenario {
 	s := livenessScenario(store, transient(faultNamed(networkFaults, "latency"), history.Harmless, longDegradation), seed)
 	only := &s.lanes[0][0]
+	only.choice %= 3 // a round trip of at most 150 ms, at which the order is checked
 	only.expected = slices.Concat(only.expected, expectMixedQueue)
 	return s
 }
