@@ -43,18 +43,26 @@ func TestSidecarCountsNoLossForTheLateReleaseOfAFinishedCommand(t *testing.T) {
 	}
 }
 
+// By the time of the release, the sidecar has made the last renewal before the max_hold.
 func TestSidecarCountsALossIfExecMissedARenewal(t *testing.T) {
 	t.Parallel()
-	c, sidecar := throughSidecar(t, redistest.Start(t).Addr())
-	p := c.start("--ttl", "3s", "k", "--", "sh", "-c", `echo "began $$"; exec sleep 1000`)
-	var pid int
-	_, err := fmt.Sscanf(p.Await("began"), "began %d", &pid)
-	verify.NoError(t, err)
+	for _, flags := range []string{"", "--id=1"} {
+		t.Run(flags, func(t *testing.T) {
+			t.Parallel()
+			c, sidecar := throughSidecar(t, redistest.Start(t).Addr())
+			p := c.start(append(strings.Fields(flags+" --ttl 3s k -- sh -c"), `echo "began $$"; exec sleep 1000`)...)
+			var pid int
+			_, err := fmt.Sscanf(p.Await("began"), "began %d", &pid)
+			verify.NoError(t, err)
 
-	p.Signal(syscall.SIGSTOP)
-	verify.Eventually(t, "the command is stopped", func() bool { return syscall.Kill(pid, 0) != nil })
-	p.Signal(syscall.SIGCONT)
+			p.Signal(syscall.SIGSTOP)
+			verify.Eventually(t, "the command is stopped", func() bool { return syscall.Kill(pid, 0) != nil })
+			sidecar.cli().want(0, "extend k --ttl 2m --max-hold 1m")
+			p.Signal(syscall.SIGCONT)
 
-	p.WantExit(exitLost)
-	verify.Equal(t, "losses", sidecar.Metric(`locksidecar_locks_lost_total{cause="expired"}`), 1)
+			p.WantExit(exitLost, "not renewed")
+			verify.Equal(t, "expiries", sidecar.Metric(`locksidecar_locks_lost_total{cause="expired"}`), 1)
+			verify.Equal(t, "losses by max_hold", sidecar.Metric(`locksidecar_locks_lost_total{cause="max_hold"}`), 0)
+		})
+	}
 }

@@ -66,7 +66,7 @@ func (h *handler) extend(w http.ResponseWriter, r *http.Request, in *input) erro
 // release serves DELETE /locks/{key}. It completes even if the client disconnects.
 func (h *handler) release(w http.ResponseWriter, r *http.Request, in *input) error {
 	handle := in.handle()
-	options := locker.ReleaseOptions{Force: in.boolean("force", false), Keep: in.keep(), WorkStopped: workStopped(r.Header)}
+	options := locker.ReleaseOptions{Force: in.boolean("force", false), Keep: in.keep(), StoppedBy: reportedStop(r.Header)}
 	if in.has("min_hold") {
 		options.MinHold = new(in.duration("min_hold", 0, 0, locker.MaxMinHoldAtRelease))
 	}

@@ -76,12 +76,12 @@ func TestEachLossIsLoggedCountedAndListedOnce(t *testing.T) {
 		}},
 		"the client reports a stop that the sidecar could not see": {locker.CauseExpired, func(e *env, s *sidecar) {
 			grant := s.acquire("k", likeExec)
-			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{WorkStopped: new(true)}), nil)
+			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{StoppedBy: new(locker.CauseExpired)}), nil)
 		}},
-		"the client reports a stop before max_hold": {locker.CauseMaxHold, func(e *env, s *sidecar) {
+		"the client reports another cause than the time suggests": {locker.CauseExpired, func(e *env, s *sidecar) {
 			grant := s.acquire("k", likeExec, maxHold(time.Minute))
 			e.advance(55 * time.Second)
-			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{WorkStopped: new(true)}), nil)
+			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{StoppedBy: new(locker.CauseExpired)}), nil)
 		}},
 		"the client reports that it has waited for a late renewal": {"", func(e *env, s *sidecar) {
 			grant := s.acquire("k", likeExec)
@@ -89,17 +89,17 @@ func TestEachLossIsLoggedCountedAndListedOnce(t *testing.T) {
 			e.advance(23 * time.Second)
 			s.link.Heal()
 			e.advance(4 * time.Second)
-			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{WorkStopped: new(false)}), nil)
+			e.wantErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{StoppedBy: new(locker.Cause)}), nil)
 		}},
 		"a report does not hide an expiry": {locker.CauseExpired, func(e *env, s *sidecar) {
 			grant := s.acquire("k", likeExec)
 			s.link.Inject(storeDown)
 			e.advance(28 * time.Second)
-			e.wantLostErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{WorkStopped: new(false)}), locker.CauseExpired)
+			e.wantLostErr(s.Release("k", handleOf(grant), locker.ReleaseOptions{StoppedBy: new(locker.Cause)}), locker.CauseExpired)
 		}},
 		"a caller that may not be the holder reports a stop": {"", func(e *env, s *sidecar) {
 			s.acquire("k", likeExec)
-			e.wantErr(s.Release("k", locker.Handle{}, locker.ReleaseOptions{WorkStopped: new(true)}), nil)
+			e.wantErr(s.Release("k", locker.Handle{}, locker.ReleaseOptions{StoppedBy: new(locker.CauseExpired)}), nil)
 		}},
 		"the work ends early in an outage": {"", func(e *env, s *sidecar) {
 			grant := s.acquire("k", likeExec)

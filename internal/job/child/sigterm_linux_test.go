@@ -124,7 +124,7 @@ func TestEndOfLockRepeatsForwardedSIGTERM(t *testing.T) {
 		j.send(update)
 		j.wantSIGTERMs(1)
 		j.exitShell()
-		j.finish(Result{Code: 7, Signal: syscall.SIGTERM, StopReason: update.Reason, Expired: update.ValidUntil != 0}, 1)
+		j.finish(Result{Code: 7, Signal: syscall.SIGTERM, StopReason: update.Reason}, 1)
 	}
 }
 
