@@ -61,7 +61,11 @@ func (g guardedStore) do(command ...any) {
 	}
 }
 
+// restart kills all servers first, because Redlock restores a lock while they restart in turn.
 func (g guardedStore) restart() {
+	for _, master := range g.masters {
+		master.Kill()
+	}
 	for _, master := range g.masters {
 		master.Restart()
 	}
