@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -191,19 +192,11 @@ var queueCases = []testCase{
 	}},
 	{"an expired lock goes to the first waiter, whichever claim polls", func(t *test) {
 		for _, waits := range []bool{false, true} {
-			holder := t.claim(0, store.ClaimSpec{TTL: time.Second}) // must last until the waiters have joined
-			t.wantGranted(holder)
-			first := t.newWaiter(1)
-			second := t.newWaiter(2)
-
-			t.awaitExpiry(holder)
-			t.wantRefused(t.claim(2, store.ClaimSpec{Waits: waits}))
-			t.eventually("the first waiter's grant", func() bool { // it may expire later on one Redlock node
-				t.wantRefused(second)
-				return t.acquire(first).Fence > 0
+			round := 0
+			t.within(time.Minute, "a round without a stall", func() bool {
+				round++
+				return t.expireBeforeWaiters(store.Key(fmt.Sprint(waits, "/", round)), waits)
 			})
-			t.release(second, 0, store.ErrTaken)
-			t.release(first, 0, nil)
 		}
 	}},
 	{"the first waiter is granted after a minimum hold or a break", func(t *test) {
@@ -325,4 +318,49 @@ var queueCases = []testCase{
 		}
 		t.wantFree(key)
 	}},
+}
+
+// expireBeforeWaiters lets a lock with two waiters expire, polls it with a new claim, and checks
+// that the first waiter gets it. It returns false if a stall has entitled another claim to the lock.
+func (t *test) expireBeforeWaiters(key store.Key, newClaimWaits bool) bool {
+	t.Helper()
+	const ttl = time.Second
+
+	// refused tolerates a grant only after the given time has passed since the lock was seen held.
+	lastHeld := time.Now()
+	refused := func(c store.Claim, within time.Duration) bool {
+		fence := t.acquire(c).Fence
+		if elapsed := time.Since(lastHeld); fence != 0 && elapsed < within {
+			t.Fatalf("granted with fence %d after %v, want a refusal for %v", fence, elapsed, within)
+		}
+		return fence == 0
+	}
+
+	holder := t.claim(0, store.ClaimSpec{Key: key, TTL: ttl})
+	t.wantGranted(holder)
+	first := t.claim(1, store.ClaimSpec{Key: key, Waits: true})
+	second := t.claim(2, store.ClaimSpec{Key: key, Waits: true})
+	if !refused(first, ttl) || !refused(second, ttl) {
+		return false
+	}
+
+	t.eventually("the lock to expire", func() bool {
+		sent := time.Now()
+		err := holder.Renew(t.context(), store.Renewal{})
+		if err == nil {
+			lastHeld = sent
+		}
+		return errors.Is(err, store.ErrGone)
+	})
+
+	inOrder := refused(t.claim(2, store.ClaimSpec{Key: key, Waits: newClaimWaits}), offerTimeout)
+	t.eventually("the first waiter's grant", func() bool { // it may expire later on one Redlock node
+		inOrder = inOrder && refused(second, offerTimeout)
+		return !inOrder || t.acquire(first).Fence > 0
+	})
+	if inOrder {
+		t.release(second, 0, store.ErrTaken)
+		t.release(first, 0, nil)
+	}
+	return inOrder
 }
