@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -13,19 +14,19 @@ import (
 func TestJavaSpecifics(t *testing.T) {
 	t.Parallel()
 	command := prepareJava(t, filepath.Join(sidecartest.Root, "test/clients/drivers/java/Specifics.java"))
-	launch := func(t *testing.T, s sidecar, mainClassAndArgs ...string) *sidecartest.Process {
+	java := func(t *testing.T, s sidecar, mainClassAndArgs ...string) *exec.Cmd {
 		options := command[1 : len(command)-1]
-		return sidecartest.Launch(t, sidecartest.Command(t, command[0], []string{"URL=" + s.URL}, slices.Concat(options, mainClassAndArgs)...))
+		return sidecartest.Command(t, command[0], []string{"URL=" + s.URL}, slices.Concat(options, mainClassAndArgs)...)
 	}
 
 	t.Run("in_one_process", func(t *testing.T) {
 		t.Parallel()
-		launch(t, startSidecar(t), "Specifics").WantExit(0)
+		runSuite(t, java(t, startSidecar(t), "Specifics")).WantExit(0)
 	})
 
 	t.Run("prompt_grants", func(t *testing.T) {
 		t.Parallel()
-		launch(t, startSidecar(t), "Specifics", "prompt").WantExit(0)
+		runSuite(t, java(t, startSidecar(t), "Specifics", "prompt")).WantExit(0)
 	})
 
 	// At a breakpoint, the client's timer runs out although the sidecar renews the lock.
@@ -47,18 +48,18 @@ func TestJavaSpecifics(t *testing.T) {
 
 	t.Run("closing_and_interrupting_schedules", func(t *testing.T) {
 		t.Parallel()
-		launch(t, startSidecar(t), "Schedules").WantExit(7) // the last test exits from its work
+		runSuite(t, java(t, startSidecar(t), "Schedules")).WantExit(7) // the last test exits from its work
 	})
 
 	t.Run("ways_to_stop", func(t *testing.T) {
 		t.Parallel()
-		launch(t, startSidecar(t), "Stopping").WantExit(0)
+		runSuite(t, java(t, startSidecar(t), "Stopping")).WantExit(0)
 	})
 
 	for _, mode := range []string{"endless", "interrupted", "exit", "exit_async"} {
 		t.Run("callback_after_loss/"+mode, func(t *testing.T) {
 			t.Parallel()
-			launch(t, startSidecar(t), "BlockedCallback", mode).WantExit(0, "passed")
+			runSuite(t, java(t, startSidecar(t), "BlockedCallback", mode)).WantExit(0, "passed")
 		})
 	}
 
@@ -70,7 +71,7 @@ func TestJavaSpecifics(t *testing.T) {
 	t.Run("exit_from_lost_during_shutdown", func(t *testing.T) {
 		t.Parallel()
 		s := startSidecar(t)
-		leader := launch(t, s, "ExitingLeader")
+		leader := sidecartest.Launch(t, java(t, s, "ExitingLeader"))
 		leader.Await("leading")
 
 		leader.Signal(syscall.SIGTERM)

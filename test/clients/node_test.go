@@ -21,5 +21,5 @@ func TestNodeWaysToStop(t *testing.T) {
 func runNodeTests(t *testing.T, name string) {
 	s := startSidecar(t)
 	script := filepath.Join(sidecartest.Root, "test/clients/drivers/node", name)
-	sidecartest.Launch(t, sidecartest.Command(t, "node", []string{"URL=" + s.URL}, script)).WantExit(0)
+	runSuite(t, sidecartest.Command(t, "node", []string{"URL=" + s.URL}, script)).WantExit(0)
 }

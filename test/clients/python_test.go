@@ -24,7 +24,7 @@ func TestPython(t *testing.T) {
 			s := startSidecar(t, "MAX_WAIT=1s")
 			cmd := sidecartest.Command(t, "/usr/bin/python3", []string{"URL=" + s.URL}, "-B", "-m", "unittest", module)
 			cmd.Env = append(cmd.Env, "PYTHONPATH="+filepath.Join(dir, "src")+":"+filepath.Dir(file))
-			sidecartest.Launch(t, cmd).WantExit(0, "\nOK\n")
+			runSuite(t, cmd).WantExit(0, "\nOK\n")
 		})
 	}
 }
