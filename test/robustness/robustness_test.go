@@ -132,7 +132,11 @@ func testScenario(t *testing.T, s scenario) {
 	}()
 
 	h := run(t, s)
-	addToTotals(s.store, h)
+	if *oneSeed {
+		reportOwnTotals(t, timing, h)
+	} else {
+		addToTotals(s.store, h)
+	}
 	t.Log(h.Summary())
 	t.Log(h.ViewSummary())
 	logged := make(map[string]bool)

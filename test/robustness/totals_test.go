@@ -26,6 +26,16 @@ func addToTotals(store storeKind, h history.History) {
 	totals[store.Name].Add(h)
 }
 
+// reportOwnTotals checks the minimums of a store's only scenario, so that a miss gets a second run.
+func reportOwnTotals(t *testing.T, timing *timingFailures, h history.History) {
+	own := make(history.Totals)
+	own.Add(h)
+	missed, _ := own.Check()
+	for _, text := range missed {
+		timing.errorf("%s violates workload: %s", t.Name(), text)
+	}
+}
+
 // checkTotals reports whether the random workloads have reached their minimums on each store. All
 // tests must have ended.
 func checkTotals() (ok bool) {
