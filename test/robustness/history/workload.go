@@ -129,16 +129,21 @@ func (h History) TimeWithoutOutage() (total time.Duration) {
 	return total + max(0, h.End.Sub(from))
 }
 
-// checkFaults finds that the faults of a proxy met no traffic. A single one may, for
-// example while its sidecar is paused. The helpers verify the faults of processes.
-func checkFaults(h History) (found []Violation) {
+// AffectedMessages returns how many messages the faults of each proxy have met.
+func (h History) AffectedMessages() map[string]int {
 	messages := make(map[string]int)
 	for _, f := range h.Faults {
 		if f.Proxy != "" {
 			messages[f.Proxy] += f.Messages
 		}
 	}
+	return messages
+}
 
+// checkFaults finds that the faults of a proxy met no traffic. A single one may, for
+// example while its sidecar is paused. The helpers verify the faults of processes.
+func checkFaults(h History) (found []Violation) {
+	messages := h.AffectedMessages()
 	for _, proxy := range slices.Sorted(maps.Keys(messages)) {
 		if messages[proxy] == 0 {
 			found = append(found, timingViolation(nil, "the faults of the %s affected no message", proxy))
