@@ -48,7 +48,7 @@ func startEtcd(t *testing.T, s scenario) *deployment {
 		settings = []string{"ETCD_USERNAME=app", "ETCD_PASSWORD=" + etcdPassword}
 	}
 
-	d := &deployment{etcd: members}
+	d := &deployment{etcd: members, expiryMargin: 2 * time.Second}
 	d.leftovers = func() []string { return etcdLeftovers(t, members) }
 	d.connect = func(host string) ([]*faultproxy.Link, []string) {
 		links := s.startLinks(t, host, faultproxy.GRPC, etcdtest.Addrs(members))
