@@ -326,11 +326,12 @@ func (t *test) expireBeforeWaiters(key store.Key, newClaimWaits bool) bool {
 	t.Helper()
 	const ttl = time.Second
 
-	// refused tolerates a grant only after the given time has passed since the lock was seen held.
-	lastHeld := time.Now()
+	// refused tolerates a grant only after the given time has passed since the first waiter was
+	// known to be blocked.
+	lastBlocked := time.Now()
 	refused := func(c store.Claim, within time.Duration) bool {
 		fence := t.acquire(c).Fence
-		if elapsed := time.Since(lastHeld); fence != 0 && elapsed < within {
+		if elapsed := time.Since(lastBlocked); fence != 0 && elapsed < within {
 			t.Fatalf("granted with fence %d after %v, want a refusal for %v", fence, elapsed, within)
 		}
 		return fence == 0
@@ -348,7 +349,7 @@ func (t *test) expireBeforeWaiters(key store.Key, newClaimWaits bool) bool {
 		sent := time.Now()
 		err := holder.Renew(t.context(), store.Renewal{})
 		if err == nil {
-			lastHeld = sent
+			lastBlocked = sent
 		}
 		return errors.Is(err, store.ErrGone)
 	})
@@ -356,6 +357,7 @@ func (t *test) expireBeforeWaiters(key store.Key, newClaimWaits bool) bool {
 	inOrder := refused(t.claim(2, store.ClaimSpec{Key: key, Waits: newClaimWaits}), offerTimeout)
 	t.eventually("the first waiter's grant", func() bool { // it may expire later on one Redlock node
 		inOrder = inOrder && refused(second, offerTimeout)
+		lastBlocked = time.Now()
 		return !inOrder || t.acquire(first).Fence > 0
 	})
 	if inOrder {
