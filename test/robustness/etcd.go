@@ -24,7 +24,7 @@ const (
 )
 
 var etcdFaults = []fault{
-	{name: "move-leader", impact: history.Harmless, inject: moveLeader},
+	{name: "move-leader", impact: history.Harmless, election: true, inject: moveLeader},
 	{name: "kill-member", impact: history.Survivable, inject: killMember},
 	{name: "pause-member", impact: history.Survivable, inject: pauseMember},
 	{name: "partition-member", impact: history.Survivable, inject: partitionMember},
@@ -48,7 +48,7 @@ func startEtcd(t *testing.T, s scenario) *deployment {
 		settings = []string{"ETCD_USERNAME=app", "ETCD_PASSWORD=" + etcdPassword}
 	}
 
-	d := &deployment{etcd: members, expiryMargin: 2 * time.Second}
+	d := &deployment{etcd: members}
 	d.leftovers = func() []string { return etcdLeftovers(t, members) }
 	d.connect = func(host string) ([]*faultproxy.Link, []string) {
 		links := s.startLinks(t, host, faultproxy.GRPC, etcdtest.Addrs(members))

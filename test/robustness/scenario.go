@@ -55,6 +55,9 @@ type scenario struct {
 
 	// afterFaults is the least time for which the workloads continue after the last step.
 	afterFaults time.Duration
+
+	// repeatsMissedFaults is for lanes whose faults can hide each other.
+	repeatsMissedFaults bool
 }
 
 // fault is a kind of fault.
@@ -82,6 +85,7 @@ type fault struct {
 
 	local        bool           // affects only step.sidecar
 	transient    bool           // see history.Fault
+	election     bool           // see history.Fault
 	final        bool           // changes the topology, so it ends its lane
 	require      func(*options) // sets the options that the fault depends on
 	shutdownMode string         // that the sidecar must have been started with
@@ -135,6 +139,7 @@ func generate(store storeKind, seed uint64) scenario {
 		s.lanes = [][]step{survivableLane(r, slices.Concat(store.faults, networkFaults))}
 	} else {
 		s.lanes = [][]step{randomLane(r, store.faults), randomLane(r, networkFaults), randomLane(r, sidecarFaults)}
+		s.repeatsMissedFaults = true
 	}
 	s.workloads = append(s.workloads, permitsWorkload, pick(r, sharingWorkloads), disconnectsWorkload, bystandersWorkload)
 	if store.rateLimited {
