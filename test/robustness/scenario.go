@@ -58,6 +58,8 @@ type scenario struct {
 
 	// repeatsMissedFaults is for lanes whose faults can hide each other.
 	repeatsMissedFaults bool
+
+	exceedsRate bool // see history.History
 }
 
 // fault is a kind of fault.
@@ -144,6 +146,7 @@ func generate(store storeKind, seed uint64) scenario {
 	s.workloads = append(s.workloads, permitsWorkload, pick(r, sharingWorkloads), disconnectsWorkload, bystandersWorkload)
 	if store.rateLimited {
 		s.workloads = withinRateLimit(s.workloads, seed)
+		s.exceedsRate = seed%2 == 1
 	}
 
 	for _, step := range s.steps() {
@@ -157,8 +160,8 @@ func generate(store storeKind, seed uint64) scenario {
 	return s
 }
 
-// withinRateLimit reduces the load, whose refusals the checks would take for failures. The
-// faults of an odd seed excuse refusals, but many-locks would leave the others no grants.
+// withinRateLimit reduces the load, whose refusals the checks would take for failures. With
+// an odd seed, the checks excuse such refusals, but many-locks would leave the others no grants.
 func withinRateLimit(workloads []workload, seed uint64) []workload {
 	if seed%2 == 0 {
 		return lightWorkloads

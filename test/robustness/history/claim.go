@@ -66,6 +66,7 @@ type Event struct {
 	Code       string
 	Cause      string        // of a loss
 	ValidUntil clock.Instant // 0 if the response promised nothing
+	OverRate   bool          // the response names the limit on acquisitions per second
 }
 
 func (c Claim) acquire() Event { return c.Events[0] }
