@@ -174,11 +174,18 @@ func dataLossScenario(store storeKind, f fault, seed uint64) scenario {
 
 	loss := randomStep(r, []fault{f}, partition.at+between(r, 100*time.Millisecond, time.Second))
 	loss.delay = maxWatchInterval + time.Second // the clients must have seen their recovered locks
+	regrants := sidecarCount
 	switch store.Kind {
 	case stores.Cluster:
 		loss.affects = onChosenShard
 	case stores.Redlock:
 		loss.inject = withoutRequests(f.inject)
+
+		// A sidecar that has reconnected to only one restarted server can restore a lock there, which
+		// gives it a majority again. Only the partitioned sidecar is certain to lose its locks.
+		if strings.HasPrefix(f.name, "restart-") {
+			regrants = 1
+		}
 	}
 
 	restart := randomStep(r, kill, 0)
@@ -196,7 +203,7 @@ func dataLossScenario(store storeKind, f fault, seed uint64) scenario {
 		seed:      seed,
 		roundTrip: pick(r, []time.Duration{0, 0, 30, 100}) * time.Millisecond,
 		options:   options{defaultGuard: true, noPersistence: true, stateDir: true},
-		workloads: []workload{longLocksWorkload(loss), fewLocksWorkload, lightMixedWorkload},
+		workloads: []workload{longLocksWorkload(loss, regrants), fewLocksWorkload, lightMixedWorkload},
 		lanes:     [][]step{steps, {partition}},
 	}
 }

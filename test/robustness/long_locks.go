@@ -33,11 +33,11 @@ var longHolders = []struct {
 }
 
 // longLocksWorkload holds locks with TTLs above the restart guard on the servers that will lose
-// their data. Only that loss lets their rivals succeed.
-func longLocksWorkload(loss step) workload {
+// their data. Only that loss lets their rivals succeed. For each kind of holder, regrants of them must.
+func longLocksWorkload(loss step, regrants int) workload {
 	w := workload{name: "long-locks", start: func(b *testbed) { b.startLongLocks(loss) }}
 	for _, holder := range longHolders {
-		w.expected = append(w.expected, expectLongLocks(longKeyPrefix+holder.name, holder.Terms)...)
+		w.expected = append(w.expected, expectLongLocks(longKeyPrefix+holder.name, holder.Terms, regrants)...)
 	}
 	return w
 }

@@ -50,8 +50,8 @@ func expectLongQueue(writers int) []history.Workload {
 }
 
 // expectLongLocks applies to each kind of holder in TestDataLoss.
-func expectLongLocks(keyPrefix string, terms history.Terms) []history.Workload {
-	minimums := history.Counts{history.Regrants: sidecarCount}
+func expectLongLocks(keyPrefix string, terms history.Terms, regrants int) []history.Workload {
+	minimums := history.Counts{history.Regrants: regrants}
 	if !terms.Bound && !terms.Exec {
 		minimums[history.Recoveries] = 1
 	}
