@@ -86,6 +86,7 @@ func TestFixedSeedsCoverEveryFaultAndWorkload(t *testing.T) {
 	stores.Run(t, exceptPooler, func(t *testing.T, kind *stores.Kind) {
 		store := storeKindOf(kind)
 		covered := make(map[string]bool)
+		nearby := make(map[string]bool)
 		recovers := false
 		for _, seed := range store.seeds {
 			s := generate(store, seed)
@@ -96,6 +97,7 @@ func TestFixedSeedsCoverEveryFaultAndWorkload(t *testing.T) {
 			}
 			for _, w := range s.workloads {
 				covered[w.name] = true
+				nearby[w.name] = nearby[w.name] || s.roundTrip < 200*time.Millisecond
 			}
 		}
 
@@ -111,6 +113,12 @@ func TestFixedSeedsCoverEveryFaultAndWorkload(t *testing.T) {
 			exceedsRate := store.rateLimited && w.name == manyLocksWorkload.name
 			if !covered[w.name] && !exceedsRate {
 				t.Errorf("no fixed seed of %s runs %s", store.Name, w.name)
+			}
+		}
+		// With a distant store and a busy machine, short TTLs time out, and hand-overs can cease.
+		for _, w := range contentionWorkloads {
+			if !nearby[w.name] {
+				t.Errorf("no fixed seed of %s runs %s at a round trip below 200 ms", store.Name, w.name)
 			}
 		}
 	})

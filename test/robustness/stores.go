@@ -56,7 +56,7 @@ var storeKinds = stores.Table[storeKind]{
 	},
 	stores.Etcd: {
 		start: startEtcd, faults: etcdFaults,
-		seeds: []uint64{12, 21, 68, 99, 247, 288}, jobSeed: 4, oddSeed: 21,
+		seeds: []uint64{12, 21, 99, 247, 288, 1202}, jobSeed: 4, oddSeed: 21,
 		isolation: []fault{longQueueFault},
 	},
 	stores.Postgres: {
